@@ -101,6 +101,8 @@ ALERTS: Final = "alerts"
 """Key of the list of firing alerts, in the bucket of functions' stacks."""
 DELAYED_EVENTS: Final = "delayed-events/"
 """Prefix of the returned events that wait for their tenant's quota, in the bucket of functions' stacks."""
+WAITING_OUTCOMES: Final = "waiting-outcomes/"
+"""Prefix of the callbacks that wait for a retry, in the bucket of functions' stacks."""
 TENANTS: Final = "tenants"
 """Key of the records of tenants, in the bucket of functions' stacks."""
 OWN_SOURCES: Final = "third-party/"
@@ -120,6 +122,7 @@ LONG_TERM: Final = (
     SECRET_INDEX,
     TEMPORARY_STAGES,
     TENANTS,
+    WAITING_OUTCOMES,
     USAGE,
     WRITE_MARKER,
 )

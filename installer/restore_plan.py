@@ -35,6 +35,7 @@ _QUEUES: Final = (
     naming.AUDIT_EVENTS,
     naming.DELAYED_EVENTS,
     naming.SECRET_CHANGES,
+    naming.WAITING_OUTCOMES,
     held_events.FOLDER,
     open_runs.ASKING,
     open_runs.OPEN,

@@ -72,7 +72,7 @@ COMMANDS = {
     "pause": ("stop a function and hold its events", "tenant:pause_function"),
     "resume": ("resume a paused function", "tenant:resume_function"),
     "backlog": ("manage the events that wait for a function", ""),
-    "backlog purge": ("delete the events that wait for a function", "backlog:purge"),
+    "backlog purge": ("delete a function's waiting events, or a tenant's outcomes", "backlog:purge"),
     "dlq": ("inspect, replay and purge the dead-letter queue", ""),
     "dlq ls": ("list dead letters", "dlq:list_dead_letters"),
     "dlq show": ("show a dead letter", "dlq:show"),

@@ -32,6 +32,7 @@ from service.observability.collectors import (
     periodic_task_metrics,
     quota_metrics,
 )
+from service.observability.request_metrics import LostOutcomesCollector, WaitingOutcomesCollector
 from service.servers.server import run
 
 gc.enable()
@@ -67,6 +68,10 @@ def application(settings: Settings, pod_identity: type[PodIdentity] = PodIdentit
     metrics.restricted_registry.register(
         CallbackCollector(capacity_metrics, lambda: automation.deps.capacity.shortages)
     )
+    metrics.restricted_registry.register(
+        WaitingOutcomesCollector(lambda: automation.stored_callbacks.waiting)
+    )
+    metrics.restricted_registry.register(LostOutcomesCollector(automation.stored_callbacks.lost.read))
     metrics.registry.register(
         CallbackCollector(periodic_task_metrics, lambda: automation.periodic_tasks.tasks)
     )

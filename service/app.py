@@ -38,6 +38,7 @@ from service.endpoints.delivery_endpoint import DeliveryEndpoint
 from service.endpoints.event_endpoints import EventEndpoints, UnsubscribedEventMiddleware
 from service.endpoints.publish_endpoint import PublishEndpoint
 from service.endpoints.record_endpoint import RecordEndpoint
+from service.events.dropped_events import DroppedEvents
 from service.events.event_handler import CloudEventHandler
 from service.events.event_quota import EventQuota
 from service.events.rejected_events import RejectedEvents
@@ -53,6 +54,7 @@ from service.rest import (
     environment,
     functions,
     logs,
+    outcomes,
     plans,
     releases,
     runs,
@@ -171,12 +173,17 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     )
     sessions = Sessions(tokens, time.time) if settings.console else None
     identities = _create_identities(settings.identity) if sessions and settings.identity else None
-    outcome_sink_url = settings.dead_letters_url if deps.settings.triggers else ""
-    rejected_events = clients.add(RejectedEvents(settings.refused_events_url, outcome_sink_url))
+    rejected_events = clients.add(RejectedEvents(settings.refused_events_url))
     deliveries = clients.add(
         DeliveryEndpoint(service, event_authenticator, rejected_events, automation.lookups, deps.settings)
     )
     build_results = BuildResultEndpoint(service, deps.builds, deps.state)
+    dead_letters = automation.held_events.dead_letters if deps.settings.triggers else None
+    dropped = (
+        DroppedEvents(deps.triggers, automation.lookups, dead_letters, automation.readers)
+        if dead_letters
+        else None
+    )
     events = EventEndpoints(
         service,
         event_authenticator,
@@ -187,9 +194,14 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         suspended=SuspendedEvents(
             deps.tenants, automation.held_events, automation.lookups, automation.readers
         ),
+        dropped=dropped,
     )
     publishing = PublishEndpoint(
-        service, automation.lookups, automation.custom_events, deps.settings.namespace
+        service,
+        automation.lookups,
+        automation.custom_events,
+        automation.stored_callbacks.require_room,
+        deps.settings.namespace,
     )
     records = RecordEndpoint(
         service,
@@ -251,7 +263,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         clients.close()  # Close these last, because the final events may still use them.
 
     event_middleware = Middleware(
-        UnsubscribedEventMiddleware, custom_events=automation.custom_events, ports=ports
+        UnsubscribedEventMiddleware, custom_events=automation.custom_events, dropped=dropped, ports=ports
     )
     app = create_application(routes, metrics, health, lifespan, event_middleware)
     app.router.redirect_slashes = False
@@ -272,7 +284,6 @@ def _create_user_endpoints(
         service,
         live_status=live_status,
         backlogs=automation.backlogs,
-        callbacks=automation.callbacks,
         health_monitor=automation.health_monitor,
         renewals=deps.renewals,
         task_failures=automation.task_failures,
@@ -340,6 +351,7 @@ def _create_user_endpoints(
             signatures=Signatures(service.settings.signatures, time.time),
             usage_reports=automation.usage_reports,
         ),
+        *outcomes.endpoints(automation.backlogs, automation.audit_log),
         *token_endpoints.endpoints(tokens, automation.stored_tokens, automation.audit_log),
         *service.letters.endpoints(),
         *environment.endpoints(service, environment_status, automation.event_queues),

@@ -828,6 +828,62 @@ paths:
         '503': *unavailable
       security: [{token: []}]
       parameters: *dry_run
+  /tenants/{tenant}/outcomes:
+    parameters:
+    - {name: tenant, in: path, required: true, schema: *name}
+    get:
+      operationId: getWaitingOutcomes
+      summary: Describe the outcomes of a tenant and its stages whose callbacks have failed
+      responses:
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  count: {type: integer, description: 'The number of outcomes. With amqp, it can omit up to 50 for each consumer replica.'}
+                  size_bytes: {type: integer, description: The room that they use.}
+                  age_seconds: {type: number, description: How long the oldest one has waited.}
+                  status: {type: [integer, 'null'], description: 'The status of a recent failed callback, or null without a response.'}
+                  error: {type: string, description: Why that callback has failed.}
+                required: [count, size_bytes, age_seconds, status, error]
+                additionalProperties: false
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+    delete:
+      operationId: purgeWaitingOutcomes
+      summary: Delete those outcomes, so that their callbacks never arrive
+      responses:
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  purged: {type: integer, description: 'The number of deleted outcomes. With amqp, those between two attempts are deleted later, and not counted.'}
+                  complete: {type: boolean, description: 'Whether none is left. If not, repeat the request.'}
+                required: [purged, complete]
+                additionalProperties: false
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '409': *conflict
+        '408': *late_body
+        '413': *long_body
+        '415': *packed_body
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
   /usage:
     get:
       operationId: getUsage

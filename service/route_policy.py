@@ -279,10 +279,12 @@ CONTROL_PLANE_ROUTES: Final = (
     *_routes(
         OPERATE,
         "PUT /tenants/{tenant}",
+        "DELETE /tenants/{tenant}/outcomes",
         "PUT /functions/{third_party_id}/{parser_id}/pause",
         "DELETE /functions/{third_party_id}/{parser_id}/pause",
         scope=TenantScope.DENIED,
     ),
+    *_routes(READ, "GET /tenants/{tenant}/outcomes", scope=TenantScope.DENIED),
     *_routes(DEPLOY, "DELETE /tenants/{tenant}", scope=TenantScope.DENIED),
     *_routes(DEPLOY, "DELETE /stages/{third_party_id}", scope=TenantScope.FILTERED),
     *_routes(TOKENS, "GET /tokens", "POST /tokens", "DELETE /tokens/{token_id}", scope=TenantScope.FILTERED),
@@ -408,7 +410,14 @@ DEAD_LETTER_ROUTES: Final = (
         ports=_MAIN_PORTS,
     ),
     *_routes(READ, "GET /dlq/counts", "GET /queues/{queue}", scope=TenantScope.DENIED, ports=_MAIN_PORTS),
-    *_routes(OPERATE, "POST /dlq/process", "POST /queues/purge", scope=TenantScope.DENIED, ports=_MAIN_PORTS),
+    *_routes(
+        OPERATE,
+        "POST /dlq/process",
+        "POST /queues/purge",
+        "POST /outcomes/purge",
+        scope=TenantScope.DENIED,
+        ports=_MAIN_PORTS,
+    ),
 )
 """Routes of the dead-letter service. The control plane also posts events and forwards requests."""
 

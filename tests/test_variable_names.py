@@ -34,6 +34,7 @@ FUNCTION_VARIABLES = {
 DECLARED_BY_TWO_PROGRAMS = {
     *("BUILD_DEADLINE_SECONDS", "SCAN_TIMEOUT_SECONDS"),  # the control plane and the monitor
     *("ENVIRONMENT", "FUNCTION_URL", "NAMESPACE", "TENANT_ISOLATION"),  # the control plane and the consumer
+    *("OUTCOME_CALLBACK_URL", "OUTCOME_KEY_FILE"),
 }
 """Each program has its own default or allowed values for these."""
 

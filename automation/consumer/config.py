@@ -34,7 +34,7 @@ class DeliveryMetrics(Protocol):
         """Count events that have no receiver."""
 
     def count_discard(self) -> None:
-        """Count an event whose tenant is above its share of the dead-letter queue."""
+        """Count an expired outcome, or an event whose tenant is above its share of the dead-letter queue."""
 
     def count_retry(self, receiver: str) -> None:
         """Count a failed delivery that will be retried."""

@@ -21,9 +21,11 @@ from automation.consumer.backlogs import decode_backlogs
 from automation.consumer.delivery import Deliveries
 from automation.consumer.intake import Intake
 from automation.consumer.leader import DIRECTORY_HEADER, Leader
+from automation.consumer.outcome_deliveries import Backend
 from automation.consumer.received import MessageTasks, Received
 from automation.consumer.replica import Replica
 from automation.events.amqp_message import AmqpMessage
+from automation.functions.waiting_outcomes import WaitingOutcomes
 
 REPLICA_CHECK_SECONDS: Final = 2.0
 """Interval at which the replicas are counted, to divide concurrency limits among them."""
@@ -40,11 +42,11 @@ logger = logging.getLogger(__name__)
 class Dispatcher:
     """Delivers events until it is stopped."""
 
-    def __init__(self, replica: Replica) -> None:
+    def __init__(self, replica: Replica, backend: Backend | None = None) -> None:
         self._replica = replica
         self._queues = replica.queues
         self._tasks = MessageTasks()
-        self._deliveries = Deliveries(replica)
+        self._deliveries = Deliveries(replica, backend)
         self._intake = Intake(replica, self._deliveries, self._tasks)
         self._readers = BacklogReaders(replica, self._deliveries, self._tasks, self._intake.is_leader)
         self._stopping = asyncio.Event()
@@ -65,6 +67,10 @@ class Dispatcher:
     def replicas(self) -> int:
         """Number of consuming replicas at the last check."""
         return self._deliveries.replicas
+
+    def describe_outcomes(self) -> WaitingOutcomes:
+        """Return the outcomes that wait for their callbacks."""
+        return self._replica.outcomes.describe(self._deliveries.slots)
 
     def stop(self) -> None:
         """Stop consuming. `run` returns when the running deliveries finish or the grace period ends."""
@@ -109,7 +115,7 @@ class Dispatcher:
                 async with asyncio.timeout(grace_seconds):
                     while self._tasks.running:  # A read that had started may add one.
                         await asyncio.wait(self._tasks.running)
-            await self._announce_lost_outcomes()
+            await self._announce_outcomes()
         finally:
             self._replica.backlogs.replace(())
             await connection.close()
@@ -121,6 +127,7 @@ class Dispatcher:
         self._deliveries.replicas = 1 + await self._count_replicas(connection)
         await self._subscribe(connection, queues.notices, self._on_backlogs)
         await self._subscribe(connection, queues.lost_outcomes, self._on_lost_outcomes)
+        await self._subscribe(connection, queues.failed_callbacks, self._replica.outcomes.read_announcement)
         await self._subscribe(connection, queues.shares, self._on_shares)
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(self._first_count.wait(), _FIRST_COUNT_SECONDS)
@@ -160,7 +167,7 @@ class Dispatcher:
                     self._deliveries.replicas = await self._count_replicas(connection) or self.replicas
                     is_waiting = await self._has_waiting_events(connection)
                 self._check_progress(is_waiting=is_waiting)
-                await self._announce_lost_outcomes()
+                await self._announce_outcomes()
                 await asyncio.wait(
                     (stopped, connection.closed),
                     timeout=REPLICA_CHECK_SECONDS,
@@ -169,13 +176,17 @@ class Dispatcher:
         finally:
             stopped.cancel()
 
-    async def _announce_lost_outcomes(self) -> None:
+    async def _announce_outcomes(self) -> None:
         """The control plane asks any one replica, so all must know, including those that start later."""
         if times := self._replica.shares.lost_outcomes.read():
-            notice = messages.notice_message(json.dumps(times).encode())
-            with contextlib.suppress(OSError, QueueFull):  # The next check repeats it.
-                async with asyncio.timeout(REPLICA_CHECK_SECONDS):
-                    await self._replica.publisher.publish(notice, self._queues.lost_outcomes)
+            await self._announce(json.dumps(times).encode(), self._queues.lost_outcomes)
+        if failures := self._replica.outcomes.build_announcement():
+            await self._announce(failures, self._queues.failed_callbacks)
+
+    async def _announce(self, body: bytes, exchange: str) -> None:
+        with contextlib.suppress(OSError, QueueFull):  # The next check repeats it.
+            async with asyncio.timeout(REPLICA_CHECK_SECONDS):
+                await self._replica.publisher.publish(messages.notice_message(body), exchange)
 
     async def _count_replicas(self, connection: AmqpConnection) -> int:
         return int((await self._queues.declare(connection, self._queues.internal)).consumer_count)

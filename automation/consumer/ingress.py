@@ -9,7 +9,7 @@ from automation.consumer.messages import to_amqp_message
 from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
 from automation.consumer.routes import FUNCTION
-from automation.errors import DependencyUnavailable, InvalidEvent, Saturated
+from automation.errors import DependencyUnavailable, InvalidEvent, OutcomesFull, Saturated
 from automation.events.function_ids import TENANT_ATTRIBUTE, tenant_of
 from automation.events.http_event import HttpEvent
 from automation.events.types import NOTIFI_TYPE_PREFIX, TYPE_PREFIX
@@ -57,16 +57,18 @@ class Ingress:
         """Only the main receiver counts. Every command is also a custom event, for example."""
         backlogs, destinations = self._replica.backlogs, self._replica.config.routes.destinations(attributes)
         if backlogs.is_full(origin_of(attributes)):
-            raise Saturated(f"the backlog of each subscriber of {attributes['type']} is full; retry later")
+            raise Saturated(
+                f"the subscribers of {attributes['type']} have no room for more events; retry later"
+            )
         main = min(destinations, key=lambda destination: destination.route != FUNCTION, default=None)
         if main and backlogs.is_full(key := Subscriber(main.subscriber, main.function).key):
             raise Saturated(f"the backlog of {key} is full; retry later")
 
     def _require_room_for_outcomes(self, attributes: Mapping[str, str]) -> None:
         """Reject the events that can invoke a function. Commands pass, because they may end the outage."""
-        backlogs, event_type = self._replica.backlogs, attributes["type"]
-        if not (backlogs.isolated_outcomes or backlogs.has_full()):
+        if not self._replica.backlogs.by_name:
             return
+        event_type = attributes["type"]
         if event_type.startswith(_INVOCATION_PREFIXES):
             tenant = tenant_of(attributes)
         elif event_type.startswith((NOTIFI_TYPE_PREFIX, TYPE_PREFIX)):
@@ -74,4 +76,4 @@ class Ingress:
         else:  # A source that looks like a tenant's may be shared.
             tenant = attributes.get(TENANT_ATTRIBUTE, "")
         if not self._replica.outcomes.admit(stages.owner_of(tenant)):
-            raise Saturated("too many outcomes are waiting for the receiver of callbacks; retry later")
+            raise OutcomesFull

@@ -40,6 +40,8 @@ class Queues:
         """The exchange on which the dead-letter service announces its counts to all replicas."""
         self.lost_outcomes = f"{self.notices}-lost-outcomes"
         """The exchange on which the replicas tell each other which tenants have lost outcomes."""
+        self.failed_callbacks = f"{self.notices}-failed-callbacks"
+        """The same for the tenants whose callbacks fail."""
 
     def backlog(self, subscriber: str) -> str:
         """Return the queue of a subscriber's backlog."""

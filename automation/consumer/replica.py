@@ -8,6 +8,7 @@ from automation.consumer.connection_pool import ConnectionPool
 from automation.consumer.outcome_retries import OutcomeRetries
 from automation.consumer.queues import Queues
 from automation.dead_letters.shares import DeadLetterShares
+from automation.functions.waiting_outcomes import FULL_SHARE
 from components.manifests.amqp_variables import Server
 from kn_common.system import REAL, System
 
@@ -30,9 +31,9 @@ class Replica:
         """RabbitMQ throttles a connection that publishes too fast, which must not delay acknowledgements."""
         self.connections = ConnectionPool(server, _BACKLOG_CONNECTIONS)
         """For reading and managing backlog queues."""
-        self.backlogs = Backlogs(system)
+        self.backlogs = Backlogs(int(FULL_SHARE * config.backlog_bytes), system)
         self.shares = DeadLetterShares(system)
-        self.outcomes = OutcomeRetries(config, self.backlogs, system)
+        self.outcomes = OutcomeRetries(config, self.backlogs, self.shares.outcome_purges, system)
 
     async def close(self) -> None:
         """Close the connections."""

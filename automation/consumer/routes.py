@@ -18,14 +18,13 @@ from components.settings.delivery import RESPONSES
 SERVICE: Final = "service"
 FUNCTION: Final = "function"
 WEBHOOK: Final = "webhook"
+BACKEND: Final = "backend"
 NO_RECEIVER: Final = "nobody"
 """Values of the metric label `receiver`."""
 
 COMMANDS: Final = "commands"
 CUSTOM_EVENTS: Final = "custom-events"
 """Names of routes, in addition to FUNCTION and WEBHOOK."""
-ISOLATED_OUTCOMES: Final = "outcomes:"
-"""Followed by a tenant, it names a subscriber. With a slash, that could be taken for a function."""
 
 _TENANT_SOURCE_PREFIX: Final = start_source("")
 _MAX_CACHED_CHARACTERS: Final = 256

@@ -31,6 +31,10 @@ class Slots:
         """Return how many subscribers whose names have a prefix hold a slot."""
         return sum(name.startswith(prefix) for name in self._used)
 
+    def count_used(self, subscriber: str) -> int:
+        """Return how many slots a subscriber holds."""
+        return self._used[subscriber]
+
     def is_busy(self, subscriber: str) -> bool:
         """Return whether a subscriber holds a slot."""
         return subscriber in self._used

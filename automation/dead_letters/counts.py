@@ -105,7 +105,10 @@ class DeadLetterCounts:
             if tenant not in by_tenant and not (len(by_tenant) < _MAX_NAMES and NAME.accepts(tenant)):
                 stored, tenant = replace(stored, attributes={}), ""  # It still uses the queue's room.
             usage[queue].add(stored)
-            if stored.is_outcome and 0 < _TTL_SECONDS - stored.age_seconds(now) < _LAST_COUNTS_SECONDS:
+            if (
+                stored.is_waiting_outcome
+                and 0 < _TTL_SECONDS - stored.age_seconds(now) < _LAST_COUNTS_SECONDS
+            ):
                 self._shares.lost_outcomes.merge({tenant: now.timestamp()})
             tenant_counts = by_tenant[tenant]
             if name in counts or (len(counts) < _MAX_NAMES and is_function_id(*name.partition("/")[::2])):

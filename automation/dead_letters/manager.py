@@ -302,6 +302,11 @@ class DeadLetterManager:
             counts = [await session.purge_backlog(queue) for queue in queues]
         return {"queued": sum(counts), "overflow": overflow_count, "complete": complete}
 
+    async def purge_queue(self, queue: str) -> int:
+        """Permanently delete the events in one of the consumer's queues, and return their number."""
+        async with self._sessions.open(DeadLetterQueue.WAITING) as session:
+            return await session.purge_backlog(queue)
+
     async def replay_overflow(self, admit: Admit = _admit_all) -> ReplayReport:
         """Replay as much of each receiver's overflow as it is likely to take."""
         report = ReplayReport([], [])

@@ -273,6 +273,8 @@ class EventMeta:
     """Whether a function sent it to invoke another function."""
     is_from_broker: bool = field(default=False, compare=False, repr=False)
     """Whether the Broker delivered it. Its sender has then been told that it was accepted."""
+    callback_receiver: str = field(default="", compare=False, repr=False)
+    """The only receiver that has not accepted this outcome yet. Empty means all."""
     is_verified_result: bool = field(default=False, compare=False, repr=False)
     """Whether it is a build result with its build's credential, or one that the control plane vouches for."""
     sender: Sender | None = None

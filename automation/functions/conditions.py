@@ -32,6 +32,8 @@ class Reason(enum.StrEnum):
     CRASHING = "Crashing"
     UNDELIVERED = "EventsUndelivered"
     FILTER_FAILED = "FilterFailed"
+    OUTCOMES_WAITING = "OutcomesWaiting"
+    """Also applies to an environment."""
     CERTIFICATE_PENDING = "CertificatePending"
     ADDRESS_NOT_READY = "AddressNotReady"
     CALLS_FAILED = "CallsFailed"

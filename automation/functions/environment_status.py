@@ -11,6 +11,7 @@ from automation.functions.isolation_status import ENFORCEMENT_REMEDY, IGNORED
 from automation.functions.missed_work import DeadLetterReport, lost_outcome_conditions, share_conditions
 from automation.functions.remedies import trigger_remedies
 from automation.functions.shortages import Shortage, fleet_shortage_conditions
+from automation.functions.waiting_outcomes import WaitingOutcomes, waiting_outcome_conditions
 from components.manifests import storage_volume
 
 _DEPENDENCY_NAMES: Final = {
@@ -37,23 +38,6 @@ class LaggingFunction(NamedTuple):
         return {"function": self.name, "error": self.error or None}
 
 
-class CallbackOutage(NamedTuple):
-    """The latest error of a receiver of callbacks."""
-
-    stack_key: str
-    status: int | None
-    error: str
-
-    @property
-    def advice(self) -> str:
-        """Receivers disagree on the status for a signature that they cannot verify."""
-        if self.stack_key == "outcomeCallbackUri" and self.status in (400, 401, 403):
-            return (
-                "Check that it has the current outcomeCallbackKey, and that its clock matches the cluster's."
-            )
-        return "Check that server and its log."
-
-
 @dataclass(frozen=True, kw_only=True)
 class EnvironmentObservations:
     """Observations of the dependencies that all functions share."""
@@ -66,7 +50,7 @@ class EnvironmentObservations:
     """The functions that wait for capacity, by name."""
     broker: str = ""
     """Why the Broker does not accept events."""
-    callback_outages: Sequence[CallbackOutage] = ()
+    waiting_outcomes: WaitingOutcomes = field(default_factory=WaitingOutcomes)
     unready_triggers: Sequence[str] = ()
     """What is wrong with each of the platform's own Triggers that is missing or not ready."""
     stalled_seconds: float = 0.0
@@ -110,15 +94,7 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
         )
         for name, reason in observed.away.items()
     ]
-    conditions += [
-        Condition(
-            reason=Reason.DEPENDENCY,
-            title=f"The receiver at {outage.stack_key} has an outage",
-            cause=outage.error,
-            note=f"{outage.advice} Waiting outcomes arrive once it works. Then replay any dead letters.",
-        )
-        for outage in observed.callback_outages
-    ]
+    conditions += waiting_outcome_conditions(observed.waiting_outcomes)
     if observed.broker:
         title, note = (
             "The Broker is not accepting events",

@@ -85,7 +85,6 @@ def lost_outcome_conditions(lost_at: Mapping[str, float]) -> Iterator[Condition]
             title=f"Outcomes of {noun} {texts.abbreviate(tenants, _MAX_TENANTS_WITH_LOSSES)} were discarded",
             cause=f"last at {latest:%Y-%m-%d %H:%M} UTC; fix the callbacks, and resend the events",
             note="This is shown for a day after a tenant's last loss.",
-            remedies=(_build_view_remedy(tenants[0]),),
         )
 
 
@@ -112,9 +111,7 @@ def schedule_conditions(name: str, missed: Mapping[str, datetime.datetime]) -> I
             reason=Reason.SCHEDULE_MISSED,
             title=f"The schedule {schedule} did not fire",
             cause=f"it was due at {due_at:%Y-%m-%d %H:%M} UTC",
+            note="Its event is sent late, unless it was skipped on purpose. This ends when it fires again.",
             since=due_at.isoformat(),
-            remedies=(
-                Remedy(label="Run the schedule now", command=f"invoke {name} --schedule {schedule}"),
-                Remedy(label="Check for drift", command=f"diff {name} --drift"),
-            ),
+            remedies=(Remedy(label="Check for drift", command=f"diff {name} --drift"),),
         )

@@ -40,6 +40,8 @@ from automation.functions.remedies import (
 )
 from automation.functions.rollback_evidence import Outcome, count_evidence
 from automation.functions.shortages import Shortage, shortage_conditions
+from automation.functions.waiting_outcomes import WaitingOutcomes, stopped_function_conditions
+from components import stages
 
 if TYPE_CHECKING:  # The CLI cannot import it.
     from automation.functions.pod_status import ProcessExit
@@ -56,6 +58,7 @@ _UNAVAILABLE: Final = (
     Reason.CRASHING,
     Reason.UNDELIVERED,
     Reason.FILTER_FAILED,
+    Reason.OUTCOMES_WAITING,
     Reason.CALLS_FAILED,
     *ADDRESS_REASONS,
 )
@@ -88,6 +91,7 @@ class Observed:
     shortage: Shortage | None = None
     backlog: Backlog | None = None
     dead_letters: DeadLetterReport = field(default_factory=DeadLetterReport)
+    waiting_outcomes: WaitingOutcomes = field(default_factory=WaitingOutcomes)
     missed_schedules: Mapping[str, datetime.datetime] = field(default_factory=dict)
 
 
@@ -395,6 +399,9 @@ def _failure_conditions(description: FunctionJson, observed: Observed) -> Iterat
         remedies = trigger_remedies(observed.undelivered, check)
         yield Condition(reason=Reason.UNDELIVERED, title=title, cause=observed.undelivered, remedies=remedies)
     yield from _filter_conditions(description, observed)
+    yield from stopped_function_conditions(
+        stages.owner_of(description["third_party_id"]), observed.waiting_outcomes
+    )
     yield from _failed_invocation_conditions(description, observed)
     yield from _loop_conditions(description, observed)
     blocked = [(run, step) for run, step in observed.asking if texts.is_blocked(step)]

@@ -25,6 +25,7 @@ from automation.invocations.responses import (
     may_have_error_status,
     withheld_error,
 )
+from automation.invocations.routing_decisions import find_only_tenant
 from automation.invocations.signed_invocations import SignedInvocations
 from automation.periodic.periodic_tasks import LOGS, RUNS, PeriodicTasks
 from automation.runs.skipped_events import SkippedEvents
@@ -56,6 +57,8 @@ class InvocationHandler:
     runs: Runs
     skipped_events: SkippedEvents
     resolve: Callable[[FunctionId], Awaitable[FunctionId]]
+    require_room: Callable[[str], None]
+    """Raises OutcomesFull if the outcomes of a tenant ID, or of a shared event for "", would have no room."""
     periodic_tasks: PeriodicTasks
     readers: BoundedExecutor
     system: System
@@ -63,6 +66,10 @@ class InvocationHandler:
 
     async def handle(self, event: Invocation | JobStart | CustomEvent) -> Reply:
         """Return the reply to an event. Raises PlatformError."""
+        if not (event.meta.is_from_broker or isinstance(event, CustomEvent)) and (
+            isinstance(event, JobStart) or not event.waits
+        ):
+            self.require_room(event.function.third_party_id)
         if isinstance(event, JobStart):
             return await self._start_job(event)
         if isinstance(event, CustomEvent):
@@ -117,6 +124,8 @@ class InvocationHandler:
         subscribers = await self.custom_events.subscribers_of(event.attributes)
         if not subscribers and event.attributes.get(ALLOW_NO_SUBSCRIBERS) not in (True, "true"):
             raise self.custom_events.no_subscriber_error(event.attributes)
+        if subscribers and not event.meta.is_from_broker:
+            self.require_room(find_only_tenant(event.attributes, subscribers))
         if not event.meta.dry_run:
             await self.custom_events.publish(event)
         return replies.event_published(event.meta, [str(subscriber) for subscriber in subscribers])

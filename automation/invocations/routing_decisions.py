@@ -6,11 +6,12 @@ events causes a few requests per second instead of one per event.
 
 import functools
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
 from automation.events.function_ids import tenant_of
 from automation.events.model import FunctionId
+from components import stages
 
 MEDIA_TYPE: Final = "application/vnd.knative-lambda.subscribers+json"
 NO_SUBSCRIBERS_HEADER: Final = "x-no-subscribers"
@@ -43,6 +44,12 @@ class RoutingDecision(NamedTuple):
 def origin_of(attributes: Mapping[str, str]) -> tuple[str, str, str]:
     """Return an event's type, source and tenant."""
     return attributes["type"], attributes["source"], tenant_of(attributes)
+
+
+def find_only_tenant(attributes: Mapping[str, str], subscribers: Iterable[FunctionId]) -> str:
+    """Return an event's tenant if the event reaches no other, and "" for a shared event."""
+    tenant = stages.owner_of(tenant_of(attributes))
+    return tenant if all(function.owner == tenant for function in subscribers) else ""
 
 
 @functools.lru_cache(maxsize=10_000)

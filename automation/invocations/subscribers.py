@@ -129,9 +129,8 @@ class Subscribers:
         tenant = tenant_of(event)
         if stages.stage_of(tenant):
             return []
-        return self._match(event, lambda function: not function.stage and function.third_party_id != tenant)[
-            0
-        ]
+        functions, _ = self._match(event, lambda each: not each.stage and each.third_party_id != tenant)
+        return functions
 
     def candidate_filters(self, event: Attributes) -> set[str]:
         """Return the `spec.on` of each function that could match an event of this type, source and tenant."""

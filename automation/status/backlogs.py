@@ -21,10 +21,12 @@ from automation.events.model import BuildRequest, FunctionEvent, FunctionId, Fun
 from automation.functions.backlog import MAX_PURGED_HELD, Backlog
 from automation.functions.missed_work import DeadLetterReport
 from automation.functions.state import FunctionState, Phase
+from automation.functions.waiting_outcomes import WaitingOutcomes
 from automation.ports import Topology
+from automation.runs.stored_callbacks import StoredCallbacks
 from automation.settings import AutomationSettings
 from components import naming
-from components.manifests.rabbitmq_topology import backlog_queue
+from components.manifests.rabbitmq_topology import TENANT_OUTCOMES, backlog_queue
 from kn_common.expiring_cache import ExpiringCache
 from kn_common.system import System
 
@@ -54,6 +56,7 @@ class DeliveryReport:
     """Why RabbitMQ blocks publishers."""
     lost_outcomes: Mapping[str, float] = field(default_factory=dict)
     """See `LostOutcomes.read`."""
+    outcomes: WaitingOutcomes = field(default_factory=WaitingOutcomes)
 
 
 class DeliveryReports(Protocol):
@@ -90,6 +93,9 @@ class FunctionQueues(Protocol):
     def purge(self, function: FunctionId, queues: Sequence[str]) -> Purged:
         """Delete a function's overflow, and the events that wait in its queues."""
 
+    def purge_outcomes(self, tenant: str, queue: str) -> int:
+        """Delete a tenant's outcomes, and return the number of those that were in its queue."""
+
 
 class HeldBacklogs(Protocol):
     """The events of paused and suspended functions. Its methods raise PlatformError."""
@@ -112,9 +118,11 @@ class Backlogs:
         get_queues: Callable[[], FunctionQueues | None],
         get_state: Callable[[FunctionId], FunctionState],
         held: HeldBacklogs,
+        stored_callbacks: StoredCallbacks,
         system: System,
     ) -> None:
         self._held = held
+        self.stored_callbacks = stored_callbacks
         self._environment = settings.environment
         self._has_consumer = not settings.triggers or bool(settings.switching_to)
         self._reports = reports
@@ -153,6 +161,34 @@ class Backlogs:
     async def purge(self, function: FunctionId) -> Purged:
         """Delete the events that wait for a function. Raises PlatformError."""
         return await self._threads.run(partial(self._purge_with_held, function), requester())
+
+    async def read_outcomes(self) -> WaitingOutcomes:
+        """Return the outcomes that wait for their callbacks. Raises PlatformError.
+
+        They are in the consumer's queues or in the bucket, and in both after a switch of the delivery mode.
+        """
+        report, stored = await self.report() if self._has_consumer else None, self.stored_callbacks.waiting
+        if not (report and report.outcomes.by_tenant):
+            return stored
+        return replace(report.outcomes, by_tenant={**stored.by_tenant, **report.outcomes.by_tenant})
+
+    async def observe_outcomes(self) -> WaitingOutcomes:
+        """Like `read_outcomes`, but without the consumer's after an error, which the status reports."""
+        with contextlib.suppress(TimeoutError, PlatformError):
+            async with asyncio.timeout(READ_TIMEOUT_SECONDS):
+                return await self.read_outcomes()
+        return self.stored_callbacks.waiting
+
+    async def purge_outcomes(self, tenant: str) -> Purged:
+        """Delete the waiting outcomes of a tenant and its stages. Raises PlatformError."""
+        queued = await self._threads.call(self._purge_outcome_queue, tenant) if self._has_consumer else 0
+        stored = await self.stored_callbacks.purge(tenant, MAX_PURGED_HELD)
+        return Purged(queued + stored, 0, complete=stored < MAX_PURGED_HELD)
+
+    async def purge_deleted_tenant(self, tenant: str) -> None:
+        """Delete a tenant's outcomes from the consumer's queues, if it has any. Raises PlatformError."""
+        if self._has_consumer and self._find_queues():
+            await self._threads.call(self._purge_outcome_queue, tenant)
 
     @contextlib.contextmanager
     def purge_deleted(self, event: FunctionEvent) -> Iterator[None]:
@@ -217,6 +253,12 @@ class Backlogs:
         purged = self._require_queues().purge(function, self._all_queues(function))
         self._report_cache.clear()
         return purged
+
+    def _purge_outcome_queue(self, tenant: str) -> int:
+        queue = backlog_queue(naming.events_queue(self._environment), TENANT_OUTCOMES + tenant)
+        count = self._require_queues().purge_outcomes(tenant, queue)
+        self._report_cache.clear()
+        return count
 
     def _purge_if_deleted(self, function: FunctionId) -> None:
         state = self._get_state(function)

@@ -34,6 +34,7 @@ from automation.functions.rollouts import TYPICAL_START_TIME
 from automation.functions.shortages import Shortage
 from automation.functions.state import BuildStatus, FunctionState, Phase
 from automation.functions.status import Observed, Status, add_address_problem, may_advise_rollback, status_of
+from automation.functions.waiting_outcomes import WaitingOutcomes
 from automation.invocations.capacity_monitor import CapacityMonitor
 from automation.invocations.function_triggers import FunctionTriggers
 from automation.invocations.process_exits import ProcessExits
@@ -50,6 +51,7 @@ from automation.status.backlogs import Backlogs
 from automation.status.crash_loops import CrashLoops
 from automation.status.schedules import ScheduleMonitor
 from components import naming
+from components.manifests.rabbitmq_topology import TENANT_OUTCOMES
 from components.settings.delivery import EVENT_TYPES, group_by_trigger
 from kn_common.system import System
 
@@ -163,11 +165,12 @@ class LiveStatus:
     async def status(self, description: FunctionJson) -> Status:
         """Return a function's current status from its description."""
         function = FunctionId.from_json(description)
-        (failures, error), awaiting_callback, backlog, dead_letters = await asyncio.gather(
+        (failures, error), awaiting_callback, backlog, dead_letters, waiting = await asyncio.gather(
             self._read_failures(function),
             _or_default(self._durable.awaiting_callback(function), {}),
             self._backlogs.observe(function) if description["revision"] else asyncio.sleep(0),
             self._backlogs.observe_dead_letters(),
+            self._backlogs.observe_outcomes(),
         )
         return await self._compute_status(
             description,
@@ -178,6 +181,7 @@ class LiveStatus:
             failures_error=error,
             backlog=backlog,
             dead_letters=dead_letters,
+            waiting=waiting,
         )
 
     async def _read_failures(self, function: FunctionId) -> tuple[Failures | None, str]:
@@ -192,10 +196,11 @@ class LiveStatus:
         query = replace(query, skip_unreadable=True)
         page = await self._readers.run(lambda: self._function_list.page(query), requester())
         summaries = {FunctionId.from_json(summary): summary for summary in page.functions}
-        failures, awaiting_callback, dead_letters = await asyncio.gather(
+        failures, awaiting_callback, dead_letters, waiting = await asyncio.gather(
             _or_default(self._runs.failures(list(summaries)), {}),
             _or_default(self._durable.awaiting_callback(query.third_party_id), {}),
             self._backlogs.observe_dead_letters(),
+            self._backlogs.observe_outcomes(),
         )
         rows: dict[FunctionId, FunctionSummaryJson] = {
             name: {**summary, **_failure_counts(failures.get(name))} for name, summary in summaries.items()
@@ -219,6 +224,7 @@ class LiveStatus:
                         awaiting_callback.get(name, ()),
                         name in suspect,
                         dead_letters=dead_letters,
+                        waiting=waiting,
                     )
                     rows[name]["status"] = status.as_json()
 
@@ -231,6 +237,7 @@ class LiveStatus:
             if str(name) in dead_letters.functions
             or dead_letters.is_filling_queue(str(name))
             or name in self._schedules.missed
+            or not waiting.room.admits(name.owner)
         ]
         to_inspect += [name for name in self._process_exits.node_failures.outages if name in summaries]
         to_inspect += [name for name in self._crash_loops.last_exits if name in summaries]
@@ -274,7 +281,13 @@ class LiveStatus:
         def count() -> dict[str, int]:
             counts, find_by_name = self._call_counts, self._function_list.find_by_name
             if report:
-                sizes = Counter({name: backlog.events or 0 for name, backlog in report.backlogs.items()})
+                sizes = Counter(
+                    {
+                        name: backlog.events or 0
+                        for name, backlog in report.backlogs.items()
+                        if not name.startswith(TENANT_OUTCOMES)
+                    }
+                )
                 depths = {
                     name: size for name, size in sizes.most_common(_MAX_BACKLOGS) if size > LARGE_EVENTS
                 }
@@ -319,6 +332,7 @@ class LiveStatus:
         failures_error: str = "",
         backlog: Backlog | None = None,
         dead_letters: DeadLetterReport,
+        waiting: WaitingOutcomes,
     ) -> Status:
         """Return a function's status, optionally after checking its Triggers."""
         function = FunctionId.from_json(description)
@@ -333,6 +347,7 @@ class LiveStatus:
             shortage=self._capacity.find(function),
             backlog=backlog,
             dead_letters=dead_letters,
+            waiting_outcomes=waiting,
             missed_schedules=self._schedules.missed.get(function, {}),
             asking=await self._durable.pending_callbacks(function, awaiting_callback),
             undelivered=await _or_default(

@@ -45,6 +45,7 @@ class TenantDeletions:
     lease: TaskLease
     durable: DurableFunctions
     delete_dead_letters: Callable[[str], Awaitable[None]]
+    delete_outcomes: Callable[[str], Awaitable[None]]
     _active_at: dict[str, datetime.datetime] = field(default_factory=dict, init=False)
     """When each deletion that has erased its data once last found a pod."""
     _postponed_until: dict[str, datetime.datetime] = field(default_factory=dict, init=False)
@@ -89,6 +90,7 @@ class TenantDeletions:
         for tenant_id, stage in ({tenant: Stage()} | found).items():
             await self.stage_manager.delete_secrets(tenant_id, stage)
         await self.delete_dead_letters(tenant)  # Before the runs, to which a purge adds entries.
+        await self.delete_outcomes(tenant)
         # A run that is ending writes entries, which could not be found once its index is gone.
         if not await asyncio.to_thread(self._stop_runs, tenant, functions) or is_final:
             await asyncio.to_thread(self._erase, tenant, functions, should_stop)

@@ -16,7 +16,7 @@ from automation.logs import stored_logs
 from automation.plans import pending_plan_index
 from automation.provenance import chain
 from automation.quotas import stage_expiries
-from automation.runs import dropped_records, invocation_history, record, summary_store
+from automation.runs import dropped_records, invocation_history, record, stored_callbacks, summary_store
 from automation.secrets import secret_changes
 from automation.tenants import held_events
 
@@ -35,6 +35,7 @@ _TENANT_KEYS: Final = (
     *revision_code.TENANT_KEYS,
     *secret_changes.TENANT_KEYS,
     *stage_expiries.TENANT_KEYS,
+    *stored_callbacks.TENANT_KEYS,
     *stored_logs.TENANT_KEYS,
     *summary_store.TENANT_KEYS,
 )

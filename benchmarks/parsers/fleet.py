@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Final
 
 from automation.background.log_collector import FLUSH_SECONDS
-from automation.consumer.routes import ISOLATED_OUTCOMES
 from benchmarks.measure import Measured, percentiles
 from benchmarks.parsers.backend import Block
 from benchmarks.parsers.costs import measure_cpu_ms, measure_idle_cores
@@ -27,7 +26,7 @@ from benchmarks.parsers.soak import soak
 from benchmarks.parsers.stand_in import TENANTS
 from components.manifests import consumer, dead_letters
 from components.manifests.rabbitmq_cluster import SIZES
-from components.manifests.rabbitmq_topology import BACKLOG_INFIX
+from components.manifests.rabbitmq_topology import BACKLOG_INFIX, TENANT_OUTCOMES
 from components.settings.environment_defaults import CAPACITIES
 from tests.rabbitmq.conftest import Rabbit
 
@@ -54,7 +53,7 @@ async def measure(rabbit: Rabbit, folder: Path, block_seconds: float, soak_secon
         large = await _measure_growth(fleet, TENANTS[_SMALL_TENANTS:])
         outage = await _measure_outage(fleet)
         stream = await soak(fleet, max(soak_seconds, _CLEANUP_SECONDS))
-        remaining_queues = await asyncio.to_thread(_count_backlog_queues, fleet, ISOLATED_OUTCOMES)
+        remaining_queues = await asyncio.to_thread(_count_backlog_queues, fleet, TENANT_OUTCOMES)
         stream["queues"] = await asyncio.to_thread(_count_backlog_queues, fleet)
         blocks, peaks = fleet.backend.blocks.values(), _read_peak_mib(fleet.list_processes())
     return {

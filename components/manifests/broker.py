@@ -36,7 +36,8 @@ def broker(name: str, namespace: Any, *, config: str, dead_letters: Manifest) ->
     """Return the Broker. `config` is the name of its RabbitmqBrokerConfig in this namespace.
 
     Its delivery spec applies to every Trigger that does not define its own. `dead_letters` is the destination
-    of undeliverable events.
+    of undeliverable events. eventing-rabbitmq rejects every change of the spec, and replacing the Broker
+    would delete its queues.
     """
     broker_class = {"eventing.knative.dev/broker.class": BROKER_CLASS}
     annotations = {**IN_BACKGROUND, **broker_class, **compute_annotations(INGRESS)}

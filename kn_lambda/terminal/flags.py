@@ -580,7 +580,14 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _dry_run("show which tokens would be revoked without revoking them"),
     ),
     "backlog purge": (
-        _positional("name", f"the function, {_NAME_FORMAT}"),
+        _positional("name", f"the function, {_NAME_FORMAT}", default=""),
+        _flag(
+            "--outcomes",
+            "instead of a function's events, delete this tenant's outcomes that wait for their callbacks",
+            "TENANT",
+            None,
+            type=_parse_tenant,
+        ),
         _dry_run("show the backlog without deleting it"),
         _YES,
     ),

@@ -52,6 +52,11 @@ class HttpFunctionQueues:
         report = self._request("POST", "/queues/purge", body)
         return Purged(report["queued"], report["overflow"], report["complete"])
 
+    def purge_outcomes(self, tenant: str, queue: str) -> int:
+        """See FunctionQueues."""
+        body = json.dumps({"tenant": tenant, "queue": queue}).encode()
+        return int(self._request("POST", "/outcomes/purge", body)["purged"])
+
     def close(self) -> None:
         """Release connections."""
         if self._client:

@@ -15,11 +15,13 @@ from starlette.middleware import Middleware
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
+from automation.adapters.http.http_sinks import SigningSink
 from automation.concurrency import large_payloads
 from automation.consumer.dispatcher import Dispatcher
 from automation.consumer.ingress import Ingress
 from automation.consumer.replica import Replica
 from components.event_paths import ACCEPTED_HEADER
+from service.consumer.backend import ResultBackend
 from service.consumer.metrics import Metrics
 from service.consumer.settings import Settings, read
 from service.consumer.small_events import SmallEventMiddleware
@@ -34,11 +36,18 @@ from service.servers.server import run
 _YOUNG_OBJECTS: Final = 20_000
 
 
+def _create_backend(settings: Settings) -> ResultBackend | None:
+    """While Triggers take over, they must get every response."""
+    if not settings.outcome_callback_url or settings.route.is_draining:
+        return None
+    return ResultBackend(SigningSink(settings.outcome_callback_url, settings.outcome_key_file))
+
+
 def create_app(settings: Settings) -> Starlette:
     """Create the application, which delivers events while it runs."""
     metrics, http = Metrics(), settings.http
     replica = Replica(settings.server, settings.route, metrics)
-    dispatcher = Dispatcher(replica)
+    dispatcher = Dispatcher(replica, _create_backend(settings))
     ingress, memory = Ingress(replica, settings.exchange), ByteBudget(settings.in_flight_bytes)
     metrics.watch_dispatcher(dispatcher, replica)
 
@@ -59,7 +68,7 @@ def create_app(settings: Settings) -> Starlette:
         return Response(status_code=202)
 
     async def list_backlogs(request: Request) -> Response:
-        """Return the backlogs that have events, this replica's progress, and who has lost outcomes."""
+        """Return the backlogs that have events, this replica's progress, and the state of outcomes."""
         backlogs = [
             {
                 "name": name,
@@ -73,8 +82,11 @@ def create_app(settings: Settings) -> Starlette:
             if backlog.events
         ]
         progress = {"stalled_seconds": round(dispatcher.stalled_seconds, 1), "alarm": replica.publisher.alarm}
-        lost_outcomes = replica.shares.lost_outcomes.read()
-        return JSONResponse({**progress, "backlogs": backlogs, "lost_outcomes": lost_outcomes})
+        outcomes = {
+            "outcomes": dispatcher.describe_outcomes().as_json(),
+            "lost_outcomes": replica.shares.lost_outcomes.read(),
+        }
+        return JSONResponse({**progress, "backlogs": backlogs, **outcomes})
 
     @contextlib.asynccontextmanager
     async def lifespan(app: Starlette) -> AsyncIterator[None]:

@@ -10,8 +10,13 @@ from prometheus_client.registry import Collector
 from automation.consumer.config import DEAD_LETTERED, DELIVERED, DROPPED
 from automation.consumer.dispatcher import Dispatcher
 from automation.consumer.replica import Replica
-from automation.consumer.routes import FUNCTION, NO_RECEIVER, SERVICE, WEBHOOK
-from service.observability.request_metrics import DISCARDS_HELP, LostOutcomesCollector, RequestMetrics
+from automation.consumer.routes import BACKEND, FUNCTION, NO_RECEIVER, SERVICE, WEBHOOK
+from service.observability.request_metrics import (
+    DISCARDS_HELP,
+    LostOutcomesCollector,
+    RequestMetrics,
+    WaitingOutcomesCollector,
+)
 
 DELIVERY_BUCKETS: Final = (0.01, 0.05, 0.25, 1, 5, 30, 120, 600)
 """Histogram buckets in seconds. A delivery's duration includes retries and backoff delays."""
@@ -28,6 +33,7 @@ class Metrics(RequestMetrics):
             "knative_lambda_deliveries_total", text, receiver=receivers, outcome=outcomes
         )
         self.deliveries.labels(NO_RECEIVER, DROPPED)
+        self.deliveries.labels(BACKEND, DELIVERED)
         text = "Deliveries that failed and were retried."
         self.retries = self._counter("knative_lambda_delivery_retries_total", text, receiver=receivers)
         text = "Events that were moved to a backlog queue because their subscriber was busy."
@@ -48,7 +54,7 @@ class Metrics(RequestMetrics):
         self._series(self.deliveries, NO_RECEIVER, DROPPED).inc(events)
 
     def count_discard(self) -> None:
-        """Count an event whose tenant is above its share of the dead-letter queue."""
+        """Count an expired outcome, or an event whose tenant is above its share of the dead-letter queue."""
         self.discards.inc()
 
     def count_retry(self, receiver: str) -> None:
@@ -70,6 +76,7 @@ class Metrics(RequestMetrics):
         text = "Time for which events have waited while this replica finished none."
         self.watch("knative_lambda_consumer_stalled_seconds", text, lambda: dispatcher.stalled_seconds)
         self.registry.register(_BacklogCollector(replica))
+        self.registry.register(WaitingOutcomesCollector(dispatcher.describe_outcomes))
         self.registry.register(LostOutcomesCollector(replica.shares.lost_outcomes.read))
 
 

@@ -10,6 +10,7 @@
   GET  /dlq/counts                     for the control plane: the number of each function's dead letters
   GET  /queues/{queue}                 for the control plane: the number of events in a function's queue
   POST /queues/purge                   for the control plane: {"function": "acme/echo", "queues": [...]}
+  POST /outcomes/purge                 for the control plane: {"tenant": "acme", "queue": "..."}
 
 Changes require the `operate` permission. A replay also requires the permission for its event. The control
 plane forwards console requests with a session instead of a token.
@@ -27,9 +28,11 @@ from starlette.responses import Response
 from automation.dead_letters.counts import DeadLetterCounts
 from automation.dead_letters.filters import MAX_COUNT, Query, parse_query
 from automation.dead_letters.manager import Admit, DeadLetterManager, NotAllowed, ReplayReport
+from automation.dead_letters.shares import DeadLetterShares
 from automation.dead_letters.stores import DeadLetterQueue, DeadLetterStore
 from automation.errors import InvalidEvent
 from automation.events.amqp_message import AmqpMessage
+from automation.events.function_ids import NAME
 from automation.events.http_binding import NESTED_EVENTS_PREFIX, PREFIX, is_structured
 from automation.events.http_event import structured_attributes
 from automation.events.model import Event, Invocation, JobStart
@@ -54,11 +57,14 @@ _DEFAULT_LIST_COUNT: Final = 50
 _DEFAULT_REPLAY_COUNT: Final = 10
 _EXAMPLE: Final = '{"count": 10}'
 _BACKLOG_EXAMPLE: Final = '{"function": "acme/echo", "queues": ["lambda-acme-echo"]}'
-_QUEUE_NAME: Final = re.compile(r"[a-z0-9][a-z0-9.-]{0,254}")
+_OUTCOMES_EXAMPLE: Final = '{"tenant": "acme", "queue": "lambda-events-dev-backlog-of-outcomes:acme"}'
+_QUEUE_NAME: Final = re.compile(r"[a-z0-9][\w.:-]{0,254}", re.ASCII)
 _NOT_FOUND_MESSAGE: Final = "dead letter not found in this queue; GET /api/dlq/letters lists all dead letters"
 
 
-def endpoints(manager: DeadLetterManager, store: DeadLetterStore, counts: DeadLetterCounts) -> list[Endpoint]:
+def endpoints(
+    manager: DeadLetterManager, store: DeadLetterStore, counts: DeadLetterCounts, shares: DeadLetterShares
+) -> list[Endpoint]:
     """Return the endpoints."""
 
     async def status(request: Request) -> Response:
@@ -118,6 +124,15 @@ def endpoints(manager: DeadLetterManager, store: DeadLetterStore, counts: DeadLe
             raise InvalidEvent(f"the body must name a function and its queues, such as {_BACKLOG_EXAMPLE}")
         return JSONResponse(await manager.purge_backlog(function, [*map(_parse_name, queues)]))
 
+    async def purge_outcomes(request: Request) -> Response:
+        fields = await read_object(request, _OUTCOMES_EXAMPLE)
+        if not isinstance(tenant := fields.get("tenant"), str) or not NAME.accepts(tenant):
+            raise InvalidEvent(f"the body must name a tenant and its queue, such as {_OUTCOMES_EXAMPLE}")
+        count = await manager.purge_queue(_parse_name(fields.get("queue")))
+        shares.outcome_purges.mark(tenant)
+        await store.announce_shares(shares.build_announcement())
+        return JSONResponse({"purged": count})
+
     async def run_replay(request: Request, fields: Mapping[str, Any], query: Query) -> ReplayReport:
         force, query = fields.get("force") is True, replace(query, tenant=select_tenant(request))
         return await manager.replay(
@@ -135,6 +150,7 @@ def endpoints(manager: DeadLetterManager, store: DeadLetterStore, counts: DeadLe
         Endpoint("GET", "/dlq/counts", count_by_function),
         Endpoint("GET", "/queues/{queue}", count_backlog),
         Endpoint("POST", "/queues/purge", purge_backlog),
+        Endpoint("POST", "/outcomes/purge", purge_outcomes),
     ]
 
 

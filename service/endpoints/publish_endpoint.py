@@ -4,6 +4,8 @@ The path names the function, so that any HTTP client can use the URL as it would
 must come from one of that function's pods.
 """
 
+from collections.abc import Callable
+
 from starlette.requests import Request
 from starlette.responses import Response
 
@@ -30,11 +32,13 @@ class PublishEndpoint:
         service: ServiceDependencies,
         lookups: FunctionLookups,
         custom_events: CustomEventRouter,
+        require_room: Callable[[str], None],
         namespace: str,
     ) -> None:
         self._service = service
         self._lookups = lookups
         self._custom_events = custom_events
+        self._require_room = require_room
         self._namespace = namespace
 
     def endpoints(self) -> list[Endpoint]:
@@ -55,6 +59,7 @@ class PublishEndpoint:
         cost = parsing_cost(headers, body)
         large_payloads.admit(cost)
         event = await large_payloads.run(cost, check_event, function, headers, body, is_response=False)
+        self._require_room(function.third_party_id)
         self._service.event_quota.charge(function.third_party_id)
         await self._custom_events.publish_checked(event)
         request.scope["minor"] = True

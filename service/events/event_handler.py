@@ -55,7 +55,7 @@ from service.routes.authorization import authorize_event
 
 _CONTEXT_FIELDS: Final = (
     *("traceparent", "batch", "position", "message_id"),
-    *("is_nested", "is_from_broker", "is_verified_result"),
+    *("is_nested", "is_from_broker", "callback_receiver", "is_verified_result"),
 )
 """The fields of an event's metadata that come from its request."""
 

@@ -7,7 +7,8 @@ from typing import Any, ClassVar, NoReturn
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
-from automation.errors import DependencyUnavailable, Fault, PlatformError
+from automation.errors import CallbackFailed, DependencyUnavailable, Fault, PlatformError
+from components.event_paths import CALLBACK_RECEIVER_HEADER
 from service.http.rate_limits import RateLimited
 from service.http.request_context import RequestContext
 from service.http.responses import JSONResponse
@@ -149,6 +150,8 @@ def error_headers(error: PlatformError) -> dict[str, str]:
         headers["allow"] = error.allowed
     if isinstance(error, Unauthorized):
         headers["www-authenticate"] = error.challenge
+    if isinstance(error, CallbackFailed) and error.receiver:
+        headers[CALLBACK_RECEIVER_HEADER] = error.receiver
     if isinstance(error, RateLimited):
         headers |= error.headers
     return headers

@@ -45,6 +45,7 @@ class RequestContext:
     """Whether a function sent the request to invoke another function."""
     is_from_broker: bool = False
     """Whether the Broker delivered the request's event."""
+    callback_receiver: str = ""
     is_verified_result: bool = False
     """See EventMeta."""
     sender: Sender | None = None

@@ -12,7 +12,15 @@ from typing import Final
 
 from prometheus_client import CollectorRegistry, Counter
 
-from automation.errors import BacklogFull, DependencyUnavailable, Fault, PlatformError, Saturated
+from automation.errors import (
+    BacklogFull,
+    CallbackFailed,
+    DependencyUnavailable,
+    Fault,
+    OutcomesFull,
+    PlatformError,
+    Saturated,
+)
 from automation.events.build_events import FAILURE_REASONS
 from automation.events.model import (
     BuildComplete,
@@ -169,11 +177,13 @@ class Metrics(RequestMetrics):
         try:
             yield
             outcome = "success"
-        except (RateLimited, BacklogFull):
+        except (RateLimited, BacklogFull, OutcomesFull):
             outcome = "limited"
             raise
         except PlatformError as error:
-            outcome = "refused" if error.fault is Fault.SENDER else "failed"
+            # Some tenant's callbacks are always failing, which says nothing about the platform.
+            is_ours = error.fault is not Fault.SENDER and not isinstance(error, CallbackFailed)
+            outcome = "failed" if is_ours else "refused"
             raise
         finally:
             if outcome == "success":

@@ -11,6 +11,8 @@ from prometheus_client.registry import Collector
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.functions.waiting_outcomes import WaitingOutcomes
+
 REQUEST_BUCKETS: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
 """Histogram buckets in seconds. They are finest around 100 ms, which is the SLO for a reply."""
 
@@ -70,8 +72,24 @@ class RequestMetrics:
         return Gauge(name, text, labels, registry=self.registry)
 
 
+class WaitingOutcomesCollector(Collector):
+    """The gauge of the consumer and the control plane for the outcomes that they retry."""
+
+    def __init__(self, read: Callable[[], WaitingOutcomes]) -> None:
+        self._read = read
+
+    def collect(self) -> Iterator[GaugeMetricFamily]:
+        """Yield series only for the tenants whose callbacks fail."""
+        text = "How long the oldest outcome of a tenant has waited for its callback."
+        gauge = GaugeMetricFamily("knative_lambda_waiting_outcome_age_seconds", text, labels=["tenant"])
+        for tenant, outcomes in self._read().by_tenant.items():
+            if tenant or outcomes.error:
+                gauge.add_metric([tenant], outcomes.age_seconds)
+        yield gauge
+
+
 class LostOutcomesCollector(Collector):
-    """The gauge of the consumer and the dead-letter service for `LostOutcomes.read`."""
+    """The gauge for `LostOutcomes.read`."""
 
     def __init__(self, read: Callable[[], Mapping[str, float]]) -> None:
         self._read = read

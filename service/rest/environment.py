@@ -18,18 +18,17 @@ from automation.background.health_monitor import HealthMonitor
 from automation.background.renewals import Renewals
 from automation.background.task_failures import SharedTaskFailures
 from automation.concurrency.requesters import PLATFORM, acting_as
-from automation.dead_letters.lost_outcomes import LostOutcomes
 from automation.errors import BacklogFull, DependencyUnavailable, PlatformError
 from automation.functions.conditions import Condition
 from automation.functions.environment_status import EnvironmentObservations, environment_conditions
 from automation.functions.isolation_status import OFF, UNKNOWN
+from automation.functions.lost_outcomes import LostOutcomes
 from automation.functions.missed_work import DeadLetterReport
 from automation.outbox.cloudevents import probe_event
 from automation.outbox.sinks import EventRejected, EventSink
 from automation.periodic.task_leases import TaskCursor
 from automation.ports import ImageRegistry
 from automation.retention.volume import StorageVolume
-from automation.runs.callbacks import OutcomeCallbacks
 from automation.settings import AutomationSettings
 from automation.status.backlogs import Backlogs, DeliveryReport
 from automation.status.live_status import LiveStatus
@@ -62,7 +61,6 @@ class EnvironmentStatus:
         *,
         live_status: LiveStatus,
         backlogs: Backlogs,
-        callbacks: OutcomeCallbacks,
         health_monitor: HealthMonitor,
         renewals: Renewals,
         task_failures: SharedTaskFailures,
@@ -75,7 +73,6 @@ class EnvironmentStatus:
     ) -> None:
         self._live_status = live_status
         self._backlogs = backlogs
-        self._callbacks = callbacks
         self._health_monitor = health_monitor
         self._renewals = renewals
         self._task_failures = task_failures
@@ -136,21 +133,23 @@ class EnvironmentStatus:
                     _with_timeout(self._live_status.backlog(), {}),
                     _with_timeout(self._read_delivery_report(), DeliveryReport()),
                     _with_timeout(self._read_isolation(), UNKNOWN),
+                    self._backlogs.observe_outcomes(),
                 ),
                 _with_timeout(self._check_rabbitmq(), self._dead_letter_service_down(_TIMEOUT_MESSAGE)),
                 self._observe_dead_letters(),
             )
-            backlog, delivery, isolation = observations
+            backlog, delivery, isolation, waiting = observations
             dead_letters, poison = depths
             self._lost_outcomes.merge(delivery.lost_outcomes)
             self._lost_outcomes.merge(report.lost_outcomes)
+            self._lost_outcomes.merge(self._backlogs.stored_callbacks.lost.read())
             unavailable = {name: state for name, state in {**rabbitmq, **states}.items() if state != "ok"}
             self._latest = EnvironmentObservations(
                 away=unavailable,
                 failed_nodes=self._live_status.failed_nodes,
                 shortages=self._live_status.shortages,
                 broker=broker,
-                callback_outages=self._callbacks.describe_outages(),
+                waiting_outcomes=waiting,
                 unready_triggers=triggers,
                 stalled_seconds=delivery.stalled_seconds,
                 alarm=delivery.alarm,

@@ -101,3 +101,13 @@ def revision_from_path(request: Request) -> int:
     if not _REVISION.accepts(text):
         raise NotFound("revision not found; revisions are numbered from 1")
     return int(text)
+
+
+def tenant_from_path(request: Request) -> str:
+    """Return the tenant that a path names, which includes its stages. Raises InvalidEvent."""
+    tenant: str = request.path_params["tenant"]
+    if not NAME.accepts(tenant):
+        raise InvalidEvent(
+            f"tenant: {format_value(tenant)} is not allowed; allowed: an ID without a stage, {NAME.allowed}"
+        )
+    return tenant

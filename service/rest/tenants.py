@@ -101,7 +101,7 @@ def endpoints(
         return JSONResponse({"tenants": tenants, "count": len(tenants)})
 
     async def put(request: Request) -> Response:
-        tenant, dry_run = _parse_tenant(request), parameters.is_dry_run(request)
+        tenant, dry_run = parameters.tenant_from_path(request), parameters.is_dry_run(request)
         quotas, suspended = _parse_changes(await read_object(request, _EXAMPLE))
         sender, grants = request.state.holder.sender, find_grants(tenant)
         record = await manager.put(
@@ -110,7 +110,7 @@ def endpoints(
         return JSONResponse(record.as_json(tenant))
 
     async def delete(request: Request) -> Response:
-        tenant, holder = _parse_tenant(request), request.state.holder
+        tenant, holder = parameters.tenant_from_path(request), request.state.holder
         dry_run = await parameters.read_dry_run(request)
         found, grants = (await stage_manager.list_stages(tenant)).values(), find_grants(tenant)
         ownership_problem = await manager.find_ownership_problem()
@@ -150,15 +150,6 @@ def endpoints(
         *(Endpoint(method, _PAUSE_PATH, set_paused) for method in ("PUT", "DELETE")),
         Endpoint("GET", "/usage", get_usage),
     ]
-
-
-def _parse_tenant(request: Request) -> str:
-    tenant: str = request.path_params["tenant"]
-    if not NAME.accepts(tenant):
-        raise InvalidEvent(
-            f"tenant: {format_value(tenant)} is not allowed; allowed: an ID without a stage, {NAME.allowed}"
-        )
-    return tenant
 
 
 def _parse_changes(fields: dict[str, Any]) -> tuple[Limits | None, bool | None]:

@@ -342,6 +342,7 @@ NOT_YET = {
     "knative_lambda_consumer_stalled_seconds",
     "knative_lambda_failing_events",
     "knative_lambda_gated_plans_total",
+    "knative_lambda_waiting_outcome_age_seconds",
     *KUBELET,
 }
 """Metrics that have series only with settings or faults that are not tested here."""

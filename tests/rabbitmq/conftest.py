@@ -467,10 +467,10 @@ def replica(consume, subscriber):
 def publish(rabbit, vhost):
     """Publishes an event in binary mode, with a prefix of the AMQP binding's."""
 
-    def send(name, prefix="cloudEvents:", body="{}", to=("cloud-events", TYPE), **changed):
+    def send(name, prefix="cloudEvents:", body="{}", to=("cloud-events", TYPE), headers=None, **changed):
         attributes = {"id": name, "source": "network.notifi.acme", "specversion": "1.0", "type": TYPE}
         attributes |= changed
-        headers = {prefix + key: value for key, value in attributes.items()}
+        headers = {prefix + key: value for key, value in attributes.items()} | (headers or {})
         properties = {"delivery_mode": 2, "content_type": "application/json", "headers": headers}
         exchange, key = to
         message = {

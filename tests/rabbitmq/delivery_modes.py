@@ -23,6 +23,7 @@ from local.api_tokens import tokens_file
 from local.client import SERVICES, TRIGGERS, Client
 from local.emulator.addresses import NAMESPACE
 from local.processes import Session
+from local.settings import write_outcome_key
 from tests.rabbitmq.conftest import ARGS, Operator, dead_letter_variables, virtual_host
 from tests.rabbitmq.knative import PROGRAMS, Broker
 from tests.rabbitmq.senders import list_backlogs
@@ -42,7 +43,6 @@ class Platform:
     reconcile: Callable[[], None] = lambda: None
     """Applies a change of functions, in place of eventing-rabbitmq's controllers, which do not run."""
     list_objects: Callable[[str], list] | None = None
-    has_automatic_replay: bool = True
 
     def deploy_folder(self, folder, tenant):
         """Run `kn-lambda deploy`, which returns once the functions are ready."""
@@ -95,22 +95,21 @@ def emulator(folder, request, backend_url=""):
             session.addresses.broker,
             lambda: api.get("/api/dlq/letters").json().get("letters", []),
             list_objects=list_objects,
-            has_automatic_replay=False,
         )
 
 
 @contextlib.contextmanager
-def amqp(folder, request, backend_url="", **replay_variables):
+def amqp(folder, request, backend_url=""):
     rabbit = request.getfixturevalue("rabbit")
     with contextlib.ExitStack() as running:
         vhost, port = running.enter_context(virtual_host(rabbit)), running.enter_context(reserve_port())
         Operator(rabbit, vhost, replace(ARGS, consumer=True)).declare()
         variables, url = dead_letter_variables(rabbit, vhost, folder), f"http://127.0.0.1:{port}"
         internal_queue = rabbitmq_topology.internal_queue(ARGS.events_queue)
-        sink = running.enter_context(
-            contextlib.closing(Sink(variables | {"INTERNAL_QUEUE": internal_queue} | replay_variables))
+        sink = running.enter_context(contextlib.closing(Sink(variables | {"INTERNAL_QUEUE": internal_queue})))
+        session, api, _ = running.enter_context(
+            _run_session(folder, backend_url, BROKER_URL=url, FUNCTION_TRIGGERS="false")
         )
-        session, api, _ = running.enter_context(_run_session(folder, backend_url, BROKER_URL=url))
         (folder / "consumer").write_text(rabbitmq_topology.CONSUMER_USER)
         variables |= {
             "PORT": str(port),
@@ -123,6 +122,11 @@ def amqp(folder, request, backend_url="", **replay_variables):
             "NAMESPACE": NAMESPACE,
             "FUNCTION_URL": session.addresses.gateway.replace("127.0.0.1", "{name}.{namespace}.localhost"),
         }
+        if backend_url:
+            variables |= {
+                "OUTCOME_CALLBACK_URL": backend_url,
+                **write_outcome_key(session.addresses, CALLBACK_KEY),
+            }
         replica = running.enter_context(contextlib.closing(Sink(variables, "service.consumer")))
         eventually(lambda: replica.client.get("/ready").status_code == 200)
 
@@ -134,14 +138,14 @@ def amqp(folder, request, backend_url="", **replay_variables):
 
 
 @contextlib.contextmanager
-def triggers(folder, request, backend_url="", **replay_variables):
+def triggers(folder, request, backend_url=""):
     if not os.environ.get(PROGRAMS):
         pytest.skip(f"{PROGRAMS} names no folder with `ingress` and `dispatcher` of eventing-rabbitmq")
     rabbit = request.getfixturevalue("rabbit")
     with contextlib.ExitStack() as running:
         vhost = running.enter_context(virtual_host(rabbit))
         variables = dead_letter_variables(rabbit, vhost, folder) | {"REPLAY_INTERVAL_SECONDS": "3600"}
-        sink = running.enter_context(contextlib.closing(Sink(variables | replay_variables)))
+        sink = running.enter_context(contextlib.closing(Sink(variables)))
         broker = running.enter_context(
             contextlib.closing(Broker(rabbit, vhost, Path(os.environ[PROGRAMS]), folder))
         )

@@ -1,15 +1,17 @@
 """A tenant whose events always fail, with a dead-letter queue for ten events."""
 
 import json
+import time
 
 import pytest
 
 from automation.events.outcome_events import ERROR, SUCCESS
 from automation.events.size_limits import MAX_MESSAGE_BYTES
+from automation.functions.waiting_outcomes import RETENTION_SECONDS
 from components.manifests.function import START_EVENT
-from components.manifests.rabbitmq_topology import internal_queue
+from components.manifests.rabbitmq_topology import TENANT_OUTCOMES, backlog_queue, internal_queue
 from tests.rabbitmq.conftest import ARGS
-from tests.rabbitmq.senders import path, post
+from tests.rabbitmq.senders import list_backlogs, path, post
 from tests.rabbitmq.sinks import LETTER, PLATFORM_LETTER, ids, list_dead_letters
 from tests.rabbitmq.test_consumer_overload import REPLY
 from tests.rabbitmq.test_consumer_overload import limit as limit
@@ -56,25 +58,42 @@ def test_consumer_discards_until_the_tenant_has_room_again(replica, start, fail,
     eventually(lambda: "eventDiscarded" not in fail(consumer, status))
 
 
-def test_every_consumer_knows_of_a_discarded_outcome(replica, start, subscriber, publish):
+def test_every_consumer_knows_of_an_expired_outcome(replica, subscriber, publish):
     def read_losses(consumer):
         return consumer.client.get("/backlogs").json()["lost_outcomes"]
 
-    sink = start(**SHARES, INTERNAL_QUEUE=internal_queue(ARGS.events_queue))
-    for number in range(5):
-        sink.store(id=str(number))
-    eventually(lambda: sink.api_request("GET", "/dlq/counts").json().get("above_share"))
     first, second = (replica(**SHARES, SUBSCRIBER_TYPES=SUCCESS) for _ in range(2))
     assert read_losses(first) == read_losses(second) == {}
 
-    subscriber.answers["outcome"] = [400]
-    publish("outcome", type=SUCCESS, thirdpartyid="acme", to=("cloud-events", SUCCESS))
+    subscriber.answers["outcome"] = [500]
+    expired = {"x-consumer-since": f"{time.time() - RETENTION_SECONDS - 1:.3f}"}
+    publish("outcome", type=SUCCESS, thirdpartyid="acme", to=("cloud-events", SUCCESS), headers=expired)
 
     eventually(lambda: [*read_losses(first)] == [*read_losses(second)] == ["acme"])
     later = replica(**SHARES, SUBSCRIBER_TYPES=SUCCESS)
     eventually(lambda: [*read_losses(later)] == ["acme"])
     assert later.metric('dlq_outcome_discarded_timestamp_seconds{tenant="acme"}') > 0
     assert later.metric("dlq_discarded_total") == 0
+
+
+def test_purge_reaches_the_outcomes_in_the_queue_and_between_attempts(replica, start, subscriber, publish):
+    sink = start(INTERNAL_QUEUE=internal_queue(ARGS.events_queue))
+    consumers = [replica(SUBSCRIBER_TYPES=SUCCESS) for _ in range(2)]
+
+    def count_waiting(consumer):
+        waiting = consumer.client.get("/backlogs").json()["outcomes"]["by_tenant"]
+        return {tenant: fields["count"] for tenant, fields in waiting.items() if tenant}
+
+    for name, tenant in [("other", "other"), *((f"acme-{number}", "acme") for number in range(150))]:
+        subscriber.answers[name] = [503] * 1000
+        publish(name, type=SUCCESS, thirdpartyid=tenant, to=("cloud-events", SUCCESS))
+    eventually(lambda: len({seen[0] for seen in subscriber.seen}) == 151)
+
+    fields = {"tenant": "acme", "queue": backlog_queue(ARGS.events_queue, f"{TENANT_OUTCOMES}acme")}
+    sink.api_request("POST", "/outcomes/purge", json=fields).raise_for_status()
+
+    eventually(lambda: all(count_waiting(each).keys() == {"other"} for each in consumers), 60)
+    eventually(lambda: not any(each["name"].endswith("acme") for each in list_backlogs(consumers[0])))
 
 
 @pytest.mark.parametrize("headers", [{}, REPLY | {"ce-type": SUCCESS}], ids=["plain", "event"])

@@ -1,23 +1,18 @@
-"""The table under "Failed callbacks" in docs/reference/retries.md, in both delivery modes.
-
-Retries and limits have their defaults. Only the automatic replay starts after seconds instead of minutes.
-"""
+"""The table under "Failed callbacks" in docs/reference/retries.md, in each mode with its defaults."""
 
 import http.server
 import json
-import time
 import uuid
 
 import httpx
 import pytest
 
+from components.manifests.broker import RETRIES
 from components.manifests.function import START_EVENT
 from tests.rabbitmq import delivery_modes
 from tests.rabbitmq.test_delivery_contract import command, create_headers
 from tests.servers import serve_in_thread
 from tests.waiting import eventually
-
-REPLAYS = {"REPLAY_INTERVAL_SECONDS": "2", "REPLAY_FIRST_WAIT_SECONDS": "10"}
 
 
 class Backend(http.server.ThreadingHTTPServer):
@@ -53,10 +48,9 @@ def backend():
         yield server
 
 
-@pytest.fixture(params=["amqp", "triggers"])
+@pytest.fixture(params=["amqp", "triggers", "emulator"])
 def platform(request, tmp_path, backend):
-    """Each test has its own, because the control plane remembers a minute of callbacks."""
-    with getattr(delivery_modes, request.param)(tmp_path, request, backend.url, **REPLAYS) as platform:
+    with getattr(delivery_modes, request.param)(tmp_path, request, backend.url) as platform:
         source = {"type": "inline", "inline": {"code": "def handler(event, context):\n    return event\n"}}
         command(
             platform, "function.deploy", "echo", spec={"runtime": {"language": "python"}, "source": source}
@@ -74,39 +68,32 @@ def invoke(platform, event_id=None):
     return event_id
 
 
-def list_permanent(platform):
-    return [each for each in platform.list_dead_letters() if each["category"] == "permanent"]
+def read_waiting(platform):
+    return platform.api.get("/tenants/acme/outcomes").raise_for_status().json()
 
 
 def test_every_outcome_arrives_after_a_wrong_key_is_fixed(platform, backend):
+    backend.oversized.add(invoke(platform, "oversized"))
     first_accepted = invoke(platform)
     eventually(lambda: backend.count(first_accepted, 200), 120)
     backend.status = 400
     event_ids = [invoke(platform) for _ in range(5)]
-    # Outlast the usual retries. With Triggers, the outcome then waits in the dead-letter queue.
-    eventually(lambda: platform.list_dead_letters() or backend.count(event_ids[0], 400) > 6, 150)
-    event_ids.append(invoke(platform))
-    eventually(lambda: backend.count(event_ids[-1], 400))
-    assert list_permanent(platform) == []
+    eventually(lambda: all(backend.count(event_id, 400) > RETRIES for event_id in event_ids), 240)
+    waiting = read_waiting(platform)
+    assert (waiting["count"], waiting["age_seconds"] > 20, waiting["status"] in (400, 413)) == (6, True, True)
 
     backend.status = 200
 
-    eventually(lambda: all(backend.count(event_id, 200) for event_id in event_ids), 150)
-    eventually(lambda: not platform.list_dead_letters())
+    eventually(lambda: all(backend.count(event_id, 200) for event_id in event_ids), 90)
+    backend.oversized.clear()
+    eventually(lambda: backend.count("oversized", 200), 90)
+    assert platform.list_dead_letters() == []
 
 
-def test_oversized_result_becomes_permanent_while_others_are_accepted(platform, backend):
-    backend.oversized.add("oversized")
-    invoke(platform, "oversized")
-    eventually(lambda: backend.count("oversized", 413), 120)
-    first_rejected_at = time.monotonic()
+def test_410_is_a_permanent_dead_letter(platform, backend):
+    backend.status = 410
+    event_id = invoke(platform)
 
-    def deliver_another_result():
-        event_id = invoke(platform)
-        eventually(lambda: backend.count(event_id, 200))
-        return platform.list_dead_letters()
+    (dead_letter,) = eventually(platform.list_dead_letters, 120)
 
-    (dead_letter,) = eventually(deliver_another_result, 120)
-
-    assert time.monotonic() - first_rejected_at < 60
-    assert dead_letter["category"] == "permanent"
+    assert (dead_letter["category"], backend.count(event_id, 410)) == ("permanent", 1)

@@ -4,6 +4,7 @@ The queues are small, so that minutes stand for days. Slots, retries and delays 
 """
 
 import asyncio
+import contextlib
 import time
 from collections import Counter
 from unittest.mock import patch
@@ -12,9 +13,12 @@ import httpx
 
 from automation.dead_letters.causes import QUEUE_FULL
 from automation.dead_letters.display import function_of
+from benchmarks.delivery.paths import run_program
 from benchmarks.parsers.environment import CONSUMER, CONTROL_PLANE, DEAD_LETTERS, start_environment
+from kn_common.ports import reserve_port
 from kn_lambda import Client, ClientError
 from local.api_tokens import tokens_file
+from local.processes import ROOT
 from tests.rabbitmq.test_consumer_overload import POLICIES
 from tests.waiting import eventually_async
 
@@ -59,11 +63,7 @@ class Stream:
         await self.send_until(lambda: self.statuses[429] > rejections and time.monotonic() > ends_at)
 
     async def count_missing(self):
-        return Counter(tenant for block in self.accepted for tenant in block.missing - block.refused)
-
-    async def count_refused_overflow(self):
-        letters = [one for one in await self.list_dead_letters() if one["cause"] == QUEUE_FULL]
-        return sum(one["subject"] == "lambda-refused-parser" for one in letters)
+        return Counter(tenant for block in self.accepted for tenant in block.missing)
 
     async def list_dead_letters(self):
         return (await self.read("/api/dlq/letters?count=1000"))["letters"]
@@ -74,11 +74,25 @@ class Stream:
             return (await client.get(self.url + path)).raise_for_status().json()
 
 
+@contextlib.asynccontextmanager
+async def add_replicas(environment):
+    """Run a second consumer, which delivers to the second replica of the control plane."""
+    with reserve_port() as port:
+        changes = {"PORT": str(port), "SUBSCRIBER_URL": f"{environment.setup.session.addresses.service}/"}
+        async with run_program(
+            environment.setup, ROOT, "service.consumer", environment.variables[CONSUMER] | changes
+        ):
+            yield
+
+
 async def test_every_accepted_block_has_an_outcome_for_each_parser(rabbit, tmp_path):
     variables = {"DLQ_MAX_LENGTH": str(QUEUE_LENGTH)}
-    async with start_environment(
-        rabbit, tmp_path, backlog_bytes=BACKLOG_BYTES, amqp_variables=variables
-    ) as environment:
+    async with (
+        start_environment(
+            rabbit, tmp_path, backlog_bytes=BACKLOG_BYTES, amqp_variables=variables
+        ) as environment,
+        add_replicas(environment),
+    ):
         for name in ("events", "dead letters"):
             policy = rabbit.call("GET", path := f"policies/{environment.vhost}/{POLICIES[name]}")
             policy["definition"]["max-length"] = QUEUE_LENGTH
@@ -113,8 +127,10 @@ async def test_every_accepted_block_has_an_outcome_for_each_parser(rabbit, tmp_p
 
         assert (await stream.count_missing())["suspended"] == len(stream.accepted) > 3 * QUEUE_LENGTH
         await asyncio.to_thread(environment.client.set_tenant, "suspended", suspended=False)
+        await eventually_async(stream.count_missing, 240, until=lambda missing: missing.keys() == {"refused"})
+        waiting = await stream.read("/tenants/refused/outcomes")
+        backend.refused_tenants = ()
         await eventually_async(stream.count_missing, 240, until=lambda missing: not missing)
-        await eventually_async(stream.count_refused_overflow, 120, until=lambda count: count == 0)
 
         letters = await stream.list_dead_letters()
         conditions = (await stream.read("/functions/broken/parser"))["status"]["conditions"]
@@ -122,22 +138,18 @@ async def test_every_accepted_block_has_an_outcome_for_each_parser(rabbit, tmp_p
     assert {len(block.tenants) for block in stream.accepted} == {7}
     # One batch of released events is larger than this backlog, so the suspended tenant has overflow too.
     for block in stream.accepted:
-        assert block.errors.keys() - (block.discarded & {"slow", "suspended"}) == {"broken", "retried"}
+        assert block.errors.keys() - (block.discarded & {"slow", "suspended", "refused"}) == {
+            "broken",
+            "retried",
+        }
     assert {tenant for block in stream.accepted for tenant in block.discarded} >= {"broken", "retried"}
-    # An outcome that overflows its backlog has had no callback, so only its subject names the function.
-    unhealthy = {f"lambda-{tenant}-parser" for tenant in ("refused", "slow", "suspended")}
-    others = [one for one in letters if not (one["cause"] == QUEUE_FULL and one["subject"] in unhealthy)]
-    assert [letter for letter in others if not function_of(letter)] == []
-    assert {*map(function_of, others)} - {"slow/parser", "suspended/parser"} == {
-        "broken/parser",
-        "retried/parser",
-        "refused/parser",
-    }
+    failures = {function_of(letter) for letter in letters if letter["cause"] != QUEUE_FULL}
+    assert failures - {"slow/parser"} == {"broken/parser", "retried/parser"}
     # How far a tenant gets beyond its share depends on the age of the counts, and so on the load. This bound
     # does not: a failure is reported before it is stored, and its outcome says if it was discarded instead.
     stored = sum(block.kept["broken"] for block in stream.accepted)
     assert (
         sum(function_of(letter) == "broken/parser" for letter in letters) <= stored < len(stream.accepted) / 2
     )
-    assert {letter["refused_outcome"]["status"] for letter in letters if "refused_outcome" in letter} == {500}
+    assert (waiting["status"], waiting["age_seconds"] > FAILURE_SECONDS) == (500, True)
     assert "DeadLetterShareExceeded" in [condition["reason"] for condition in conditions]

@@ -46,7 +46,8 @@ class Neighbours:
         bodies = {
             "/backlogs": {**self.progress, "backlogs": [self.backlog]},
             f"/queues/{TRIGGER_QUEUE}": {"events": 3},
-            "/dlq/counts": {"functions": {}},
+            "/dlq/counts": {"functions": {}, "above_share": {}, "ample_room": True, "lost_outcomes": {}},
+            "/outcomes/purge": {"purged": 7},
             "/queues/purge": {"queued": 1240, "overflow": 60, "complete": True},
         }
         return Response(200, bodies.get(request.path, {"dependencies": {}}))

@@ -6,9 +6,8 @@ import time
 
 import pytest
 
-from automation.dead_letters.lost_outcomes import LostOutcomes
-from automation.errors import OutcomeRefused
 from automation.events.outcome_events import SUCCESS
+from automation.functions.lost_outcomes import LostOutcomes
 from components.manifests.function import START_EVENT
 from tests.automation.tables import cases
 from tests.service.clients import Client
@@ -19,7 +18,6 @@ from tests.service.test_backlogs import neighbours as neighbours
 from tests.waiting import eventually_async
 
 METRIC = "dlq_outcome_discarded_timestamp_seconds"
-REFUSED = str(OutcomeRefused.status)
 
 
 @pytest.fixture
@@ -41,24 +39,16 @@ def store_invocation(program):
     program.store_dead_letter("failed", type=START_EVENT, source="network.notifi.acme", subject="parser")
 
 
-@cases(
-    refused_outcome=(SUCCESS, REFUSED, ["acme"]),
-    waiting_outcome=(SUCCESS, "503", []),
-    custom_event=("order.paid", REFUSED, []),
-)
-async def test_doctor_names_the_tenant_also_after_a_purge(kind, status, tenants, world, program, terminal):
+@cases(gone=("400", 0), waiting=("503", 1))
+async def test_share_discards_only_an_outcome_that_its_receiver_never_wants(status, kept, world, program):
     program.configure(DLQ_MAX_LENGTH="2")
     store_invocation(program)
     assert await list_tenants(world, program) == []
 
-    letter = binary(kind, {}, source="function", thirdpartyid="acme..staging", knativeerrorcode=status)
+    letter = binary(SUCCESS, {}, source="function", thirdpartyid="acme..staging", knativeerrorcode=status)
     assert (await Client(program.app).post_event(letter, "/")).status_code == 202
 
-    assert await list_tenants(world, program) == tenants
-    kn = await terminal(world)
-    assert (await kn("dlq", "purge", "--tenant", "acme", "--yes"))[0] == 0
-    diagnosed = "".join((await kn("doctor"))[1:])
-    assert ("outcomes of tenant acme were discarded" in diagnosed) == bool(tenants)
+    assert (len(list(program.folder.glob("*.json"))), await list_tenants(world, program)) == (1 + kept, [])
 
 
 @cases(
@@ -83,7 +73,6 @@ async def test_status_shows_the_losses_of_the_consumer_of_the_last_day(deployed,
 
     (condition,) = (each for each in conditions if each["reason"] == "OutcomesDiscarded")
     assert condition["title"] == "Outcomes of tenants latest, earlier were discarded"
-    assert condition["remedies"][0]["command"] == "dlq ls --tenant latest"
 
 
 @pytest.mark.virtual_clock

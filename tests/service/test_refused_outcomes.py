@@ -1,63 +1,170 @@
-"""An outcome that a callback's receiver does not accept, from the Broker's request to the dead letter."""
+"""An outcome that the backend does not accept, as the Broker, the operator and the tenant see it."""
 
 import asyncio
+import json
 
 import pytest
 
 from automation.dead_letters import display
 from automation.events.outcome_events import SUCCESS
+from automation.functions.waiting_outcomes import WaitingOutcomes
+from automation.invocations.subscribers import Subscription
 from automation.outbox.sinks import EventNotAccepted, EventRejected
+from components.event_paths import CALLBACK_RECEIVER_HEADER
 from tests.automation.fakes import Broker
-from tests.service.clients import Client
+from tests.automation.tables import cases
+from tests.service.clients import Client, error_text
 from tests.service.messages import binary
-from tests.service.rest_harness import client_of
+from tests.service.rest_harness import bearer, client_of
+from tests.service.test_backlogs import AMQP, INVOKE, ORDER
+from tests.service.test_backlogs import deployed as deployed
+from tests.service.test_backlogs import neighbours as neighbours
+
+PATH = "/tenants/tp1/outcomes"
 
 
-@pytest.mark.parametrize(
-    ("error", "statuses", "category"),
-    [
-        (EventRejected("gone", 410), [400], "permanent"),
-        (EventRejected("too large", 413), [503, *[409] * 24, 202], "permanent"),
-        (EventNotAccepted("NUL", 500), [503, *[409] * 24, 202], "transient"),
-    ],
-)
-async def test_refused_outcome_is_listed_under_its_function(make, program, error, statuses, category):
+@pytest.fixture
+def backend():
     backend = Broker()
-    world = make(
-        dead_letters_url=program.url, refused_events_url=program.url, parts={"outcome_sink": backend}
-    )
+    backend.error = EventNotAccepted("500 NUL", 500)
+    return backend
+
+
+@pytest.fixture
+async def world(make, program, backend):
+    sinks = {"dead_letters_url": program.url, "refused_events_url": program.url}
+    world = make(parts={"outcome_sink": backend}, holder="rights=deploy,operate", **sinks)
     await world.deploy()
+    return world
 
-    async def deliver(event_id, response, tenant="tp1"):
-        backend.error, source = response, f"io.knative.lambda/{world.function.name}"
-        event = binary(type=SUCCESS, data={}, id=event_id, source=source, thirdpartyid=tenant)
-        return (await Client(world.app).post_event(event)).status_code
 
-    for number, status in enumerate(statuses):
-        assert await deliver(str(number), error) == status
-        assert await deliver("other", None, tenant="") == 200
+async def deliver(world, event_id="1", tenant="tp1"):
+    source = f"io.knative.lambda/{world.function.name}" if tenant == "tp1" else "function"
+    event = binary(type=SUCCESS, data={}, id=event_id, source=source, thirdpartyid=tenant)
+    return await Client(world.app).post_event(event)
 
-    (letter,) = (await client_of(world).json("/api/dlq/letters"))["letters"]
+
+def list_stored(world):
+    return [key.split("/")[1] for key in world.objects.keys("waiting-outcomes/_")]
+
+
+async def fill_room(world):
+    world.automation.stored_callbacks.waiting = WaitingOutcomes(limit_bytes=16 * 1024)
+    await deliver(world)
+    await world.automation.stored_callbacks.run_once()
+
+
+async def test_outcome_that_is_gone_is_a_dead_letter_of_its_function(world, backend):
+    backend.error = EventRejected("gone", 410)
+
+    assert (await deliver(world)).status_code == 400
+
+    (letter,) = (await client_of(world).json("/api/dlq/letters?filter=tenant=tp1"))["letters"]
     assert (display.function_of(letter), letter["cause"], letter["category"]) == (
         "tp1/p1",
         "refused",
-        category,
+        "permanent",
     )
-    assert display.describe_cause(letter) == f"The callback's receiver responded with {error.response_status}"
-    assert (await client_of(world).json("/api/dlq/letters?filter=tenant=tp1"))["total"] == 1
+    assert display.describe_cause(letter) == "The callback's receiver responded with 410"
+    assert list_stored(world) == []
+
+
+@cases(EventRejected("too large", 413), EventNotAccepted("NUL", 500))
+async def test_failed_callback_waits_in_the_bucket_for_any_replica(error, world, backend):
+    backend.error = error
+    assert (await deliver(world)).status_code == 200
+    assert list_stored(world) == ["_tp1"]
+
+    backend.error = None
+    world.restart()
+    await world.automation.stored_callbacks.run_once()
+
+    (sent,) = backend.sent
+    assert (json.loads(sent["data"])["function"], "webhook-id" in sent) == ("p1", True)
+    assert list(world.objects.keys("waiting-outcomes/")) == []
+
+
+async def test_consumer_is_told_which_callback_to_retry(make, backend):
+    world = make(settings=AMQP, parts={"outcome_sink": backend})
+
+    response = await deliver(world)
+
+    assert (response.status_code, response.headers[CALLBACK_RECEIVER_HEADER]) == (503, "outcomeCallbackUri")
+    assert list_stored(world) == []
 
 
 @pytest.mark.virtual_clock
 @pytest.mark.parametrize("status", [400, 401, 403, 500])
-async def test_doctor_explains_an_outage(make, terminal, status):
-    world = make(parts={"outcome_sink": (backend := Broker())}, holder="rights=deploy,operate")
+async def test_doctor_names_the_tenant_the_age_and_the_error(world, backend, terminal, status):
     backend.error = (EventRejected if status == 400 else EventNotAccepted)(f"{status} no", status)
-    event = binary(type=SUCCESS, data={}, source="function", thirdpartyid="tp1")
+    await deliver(world)
+    await asyncio.sleep(125)
+    await world.automation.stored_callbacks.run_once()
 
-    for _ in range(4):
-        assert (await Client(world.app).post_event(event)).status_code == 503
-        await asyncio.sleep(21)
-    diagnosed = "".join((await (await terminal(world))("doctor"))[1:])
+    diagnosed = " ".join("".join((await (await terminal(world))("doctor"))[1:]).split())
 
-    assert f"outcomeCallbackUri has an outage: the callback failed with status {status}" in diagnosed
+    assert "allbacks of tenant tp1 are failing (1 outcome, oldest 2m)" in diagnosed
+    assert f"{status} no" in diagnosed
     assert ("outcomeCallbackKey" in diagnosed, "clock" in diagnosed) == (status != 500,) * 2
+
+
+@cases(("/events", INVOKE), ("/events", ORDER), ("/publish/tp1/p1", binary("order.paid", {})))
+async def test_tenant_without_room_gets_429(path, message, world):
+    world.automation.subscribers.put(world.function, Subscription('[{"type": "order.paid"}]'))
+    await fill_room(world)
+
+    assert "too many outcomes" in error_text(await client_of(world).post_event(message, path), 429)
+    assert (await Client(world.app).post_event(INVOKE)).status_code == 202, "the Broker has accepted it"
+    assert (await deliver(world, "2")).status_code == 200
+    assert list_stored(world) == ["_tp1"] * 2
+
+
+async def test_stopped_function_says_why_without_the_error_of_the_backend(world, terminal):
+    await fill_room(world)
+    kn = await terminal(world)
+
+    described, listed = (
+        "".join((await kn("describe", "tp1/p1"))[1:]),
+        await client_of(world).json("/functions"),
+    )
+
+    assert ("too many outcomes are undelivered" in described, "NUL" in described) == (True, False)
+    assert "OutcomesWaiting" in [each["reason"] for each in listed["functions"][0]["status"]["conditions"]]
+
+
+async def test_purge_needs_a_confirmation_and_ends_the_429(world, terminal):
+    await deliver(world, tenant="other")
+    await deliver(world, tenant="tp1..staging")
+    await fill_room(world)
+    kn, purge = await terminal(world), ("backlog", "purge", "--outcomes", "tp1")
+
+    assert (await kn(*purge))[0] != 0
+    assert (await kn(*purge, "tp1/p1", "--yes"))[0] == (await kn("backlog", "purge", "--yes"))[0] == 2
+    _, planned, notes = await kn(*purge, "--dry-run")
+    assert ("(2 outcomes, oldest" in planned, "500 NUL" in notes, len(list_stored(world))) == (True, True, 3)
+
+    assert (await kn(*purge, "--yes"))[0] == 0
+    await world.automation.stored_callbacks.run_once()
+    assert list_stored(world) == ["_other"]
+    assert (await client_of(world).post_event(INVOKE, "/events")).status_code == 202
+
+
+async def test_tenant_neither_sees_nor_purges_its_outcomes(world):
+    await deliver(world)
+    world.write_tokens("", own := "tenant-0123456789 rights=deploy,operate tenant=tp1")
+    client = Client(world.app, bearer(own))
+
+    assert [(await send(PATH)).status_code for send in (client.get, client.delete)] == [403, 403]
+    assert list_stored(world) == ["_tp1"]
+
+
+async def test_outcomes_in_the_queues_of_the_consumer_are_shown_and_purged(deployed, neighbours):
+    waiting = {"count": 7, "size_bytes": 7000, "age_seconds": 90.0, "status": 400, "error": "NUL"}
+    neighbours.progress["outcomes"] = {"limit_bytes": 10**6, "by_tenant": {"tp1": waiting}}
+    world = await deployed()
+    world.write_tokens("rights=operate")
+
+    assert await client_of(world).json(PATH) == waiting
+    assert (await client_of(world).delete(PATH)).json() == {"purged": 7, "complete": True}
+    queue = "lambda-events-dev-backlog-of-outcomes:tp1"
+    assert neighbours.bodies("/outcomes/purge") == [{"tenant": "tp1", "queue": queue}]

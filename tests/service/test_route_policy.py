@@ -70,6 +70,7 @@ REQUIRED_PERMISSIONS = {
     """,
     "operate": """
         DELETE /functions/{third_party_id}/{parser_id}/backlog
+        DELETE /tenants/{tenant}/outcomes
         PUT /functions/{third_party_id}/{parser_id}/pause
         DELETE /functions/{third_party_id}/{parser_id}/pause
         PUT /tenants/{tenant}
@@ -489,6 +490,7 @@ async def test_dead_letter_service_routes(signing, program):
     probes = ("GET /health", "GET /healthz", "GET /ready", "GET /readyz", "GET /metrics")
     wanted = {"POST /": "", **dict.fromkeys(probes, ""), "POST /dlq/process": "operate"}
     wanted |= {"GET /dlq/counts": "read", "GET /queues/{queue}": "read", "POST /queues/purge": "operate"}
+    wanted["POST /outcomes/purge"] = "operate"
     wanted |= {
         name: permission
         for name, permission in required_permissions(names_of(route_policy.CONTROL_PLANE_ROUTES)).items()

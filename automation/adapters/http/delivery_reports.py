@@ -8,6 +8,7 @@ from urllib3.exceptions import HTTPError
 from automation.adapters.http.failures import describe_connection_error
 from automation.errors import DependencyUnavailable
 from automation.functions.backlog import Backlog
+from automation.functions.waiting_outcomes import WaitingOutcomes
 from automation.status.backlogs import READ_TIMEOUT_SECONDS, DeliveryReport
 
 
@@ -37,7 +38,10 @@ class HttpDeliveryReports:
                 backlogs=backlogs,
                 stalled_seconds=document["stalled_seconds"],
                 alarm=document["alarm"],
-                lost_outcomes=document.get("lost_outcomes", {}),  # The local Broker has none.
+                lost_outcomes=document.get("lost_outcomes", {}),  # The local Broker has neither.
+                outcomes=WaitingOutcomes.from_json(document["outcomes"])
+                if "outcomes" in document
+                else WaitingOutcomes(),
             )
         except (ValueError, KeyError, TypeError):
             raise DependencyUnavailable(f"the Broker reports no backlogs: status {response.status}") from None

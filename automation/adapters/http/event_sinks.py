@@ -1,22 +1,13 @@
-"""Posts events to the Broker and callbacks to their receivers, over keep-alive connections."""
+"""Creates the control plane's sinks: the Broker, and the receivers of callbacks."""
 
-import base64
 import contextlib
-import functools
-import hmac
 import threading
 import time
-from collections.abc import Iterator, Mapping
-from http import HTTPStatus
-from pathlib import Path
+from collections.abc import Iterator
 from typing import Final
 
-import urllib3
-from urllib3.exceptions import HTTPError
-
-from automation.adapters.http.failures import describe_connection_error, describe_response
-from automation.consumer.http_client import HttpClient
-from automation.errors import BacklogFull, DependencyUnavailable
+from automation.adapters.http.http_sinks import CALLBACK_TIMEOUT_SECONDS, HttpSink, SigningSink
+from automation.errors import DependencyUnavailable
 from automation.invocations.invoker import MAX_CONCURRENT_PUBLISHES
 from automation.outbox.cloudevents import Message
 from automation.outbox.derived_events import OutboxConfig
@@ -25,101 +16,19 @@ from automation.outbox.sinks import (
     BROKER_POLICY,
     BreakerPolicy,
     CircuitBreaker,
-    EventNotAccepted,
-    EventRejected,
     GuardedSink,
     OutcomeSink,
     Sinks,
 )
 from automation.settings import AutomationSettings
-from components.event_paths import ACCEPTED_HEADER
-from components.settings.event_signature_keys import signature_key
-from components.settings.fields import BadLine
 
 BROKER_TIMEOUT_SECONDS: Final = 10.0
 """Timeout of one request to the Broker."""
 
-CALLBACK_TIMEOUT_SECONDS: Final = 5.0
 _SCHEDULER_POLICY: Final = BreakerPolicy(failures=5, open_seconds=60.0)
-
-_REJECTION_STATUSES: Final = frozenset({400, 410, 413, 415, 422})
-"""Statuses that mean the event is invalid.
-
-Other errors may be transient or caused by the sink's configuration.
-"""
 
 _SLOW_FAILURE_SECONDS: Final = 2.0
 """A request that takes longer to fail shows an outage. A full queue rejects events at once."""
-
-
-class HttpSink:
-    """See AsyncEventSink."""
-
-    def __init__(self, url: str, seconds: float, connections: int = 4) -> None:
-        address = urllib3.util.parse_url(url)
-        self._connections = urllib3.connection_from_url(url, maxsize=connections, retries=False)
-        self._target = address.request_uri
-        self._seconds = seconds
-        self._url, self._client = address._replace(auth=None).url, HttpClient()
-
-    def send(self, message: Message) -> None:
-        headers = self._build_headers(message)
-        try:
-            response = self._connections.urlopen(
-                "POST", self._target, message.body, headers, redirect=False, timeout=self._seconds
-            )
-        except (HTTPError, OSError) as error:
-            raise DependencyUnavailable(
-                f"the event sink did not respond: {describe_connection_error(error)}"
-            ) from error
-        _check_response(message, response.status, response.headers, response.data)
-
-    async def send_async(self, message: Message) -> None:
-        headers = self._build_headers(message)
-        response = await self._client.request("POST", self._url, headers, message.body, self._seconds)
-        if not response.status:
-            raise DependencyUnavailable(f"the event sink did not respond: {response.body.decode()}")
-        _check_response(message, *response)
-
-    def close(self) -> None:
-        self._connections.close()
-        self._client.close()
-
-    def _build_headers(self, message: Message) -> dict[str, str]:
-        headers = {
-            "Content-Type": message.content_type,
-            "User-Agent": "knative-lambda-builder",
-            **message.headers,
-        }
-        return headers if message.has_sender else {**headers, ACCEPTED_HEADER: "true"}
-
-
-class SigningSink(HttpSink):
-    """Adds a Standard Webhooks signature to messages that have a `webhook-id`."""
-
-    def __init__(self, url: str, key_file: Path | None) -> None:
-        super().__init__(url, CALLBACK_TIMEOUT_SECONDS)
-        self._key_file = key_file
-
-    def _build_headers(self, message: Message) -> dict[str, str]:
-        timestamp = str(int(time.time()))
-        content = f"{message.headers['webhook-id']}.{timestamp}.".encode() + message.body
-        digests = (base64.b64encode(hmac.digest(key, content, "sha256")) for key in self._read_keys())
-        signature = " ".join(f"v1,{digest.decode()}" for digest in digests)
-        headers = super()._build_headers(message)
-        return {**headers, "webhook-timestamp": timestamp, "webhook-signature": signature}
-
-    def _read_keys(self) -> list[bytes]:
-        """Read the file each time, so that a new key needs no restart."""
-        with contextlib.suppress(OSError, UnicodeError, BadLine):
-            if self._key_file and (keys := _parse_keys(self._key_file.read_bytes())):
-                return keys
-        raise DependencyUnavailable("cannot sign the callback: outcomeCallbackKey is missing or invalid")
-
-
-@functools.lru_cache(maxsize=1)
-def _parse_keys(content: bytes) -> list[bytes]:
-    return [key for line in content.decode().splitlines() if (key := signature_key(line.strip()))]
 
 
 class FailFastSink(HttpSink):
@@ -158,19 +67,6 @@ class FailFastSink(HttpSink):
             self._outage = outage
             if known_outage:
                 self._probe.release()
-
-
-def _check_response(message: Message, status: int, headers: Mapping[str, str], body: bytes) -> None:
-    """Raise the errors of `EventSink.send`."""
-    if status < 300:
-        return
-    if status == HTTPStatus.TOO_MANY_REQUESTS and message.has_sender:
-        seconds = headers.get("retry-after", "")
-        raise BacklogFull(float(seconds[:4]) if seconds.isdecimal() else None)
-    detail = describe_response(status, body)
-    if status in _REJECTION_STATUSES:
-        raise EventRejected(detail, status)
-    raise EventNotAccepted(f"the event sink did not accept the event: {detail}", status)
 
 
 def create_trigger_sink(settings: AutomationSettings) -> FailFastSink:

@@ -25,20 +25,21 @@ class CountingStream(Stream):
         return await super().add(subscriber, copy, has_record=has_record)
 
 
-def test_burst_of_outcomes_skips_the_backlog():
-    stream = CountingStream(lambda *_: 204, tenants=100).run(5)
+@pytest.mark.parametrize("posts", [False, True])
+def test_burst_of_outcomes_skips_the_backlog(posts):
+    stream = CountingStream(lambda *_: 204, tenants=100, posts=posts).run(5)
 
     assert (stream.missing, stream.deferred_at) == (set(), [])
 
 
 def test_burst_leaves_half_of_the_prefetch_count_to_other_events():
-    stream = CountingStream(lambda *_: 204, tenants=200).run(1)
+    stream = CountingStream(lambda *_: 204, tenants=200, posts=False).run(1)
 
     assert (stream.missing, stream.deferred_at) == (set(), [0] * 75)
 
 
 def test_outcomes_wait_only_briefly_for_a_backend_that_hangs():
-    stream = CountingStream(lambda *_: TIMEOUT, tenants=100).run(2)
+    stream = CountingStream(lambda *_: TIMEOUT, tenants=100, posts=False).run(2)
 
     assert stream.deferred_at == [0.5] * 50 + [1] * 100
 

@@ -29,7 +29,7 @@ class Parser:
         self._consumers = [Stream(None, tenants=1) for _ in range(replicas)]
         for consumer in self._consumers:
             deliveries = consumer._intake._deliveries
-            del deliveries.attempts.post
+            del deliveries.attempts.post, deliveries.settings.get
             deliveries._http.request, deliveries.dead_letter = self._respond, self.dead_letter
 
     def run(self, seconds, blocks=None, at_second=lambda second: None):

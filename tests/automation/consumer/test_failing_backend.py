@@ -1,4 +1,4 @@
-"""The table under "Failed callbacks" in docs/reference/retries.md, for a stream with `amqp`."""
+"""The table under "Failed callbacks" in docs/reference/retries.md, for a stream of blocks in both modes."""
 
 import asyncio
 import math
@@ -9,16 +9,20 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from automation.dead_letters.views import PERMANENT, TRANSIENT
-from automation.events.refused_outcomes import REJECTION_STATUSES
+from automation.concurrency.large_payloads import SHORT_BYTES
+from automation.errors import OutcomesFull
+from automation.functions.waiting_outcomes import FULL_SHARE, RETENTION_SECONDS
 from service.servers.connections import MAX_CONNECTIONS
 from tests.automation.consumer.outcome_stream import CONFIG, TIMEOUT, Stream
+from tests.automation.consumer.trigger_stream import TriggerStream
 from tests.automation.tables import cases
 
 START = 24
 """When the backend begins to fail."""
-MAX_OUTCOMES = 2500
+MAX_OUTCOMES = 500
 """The real time of a stream depends on this, so many tenants get a short failure or few blocks."""
+SMALL_BACKLOG_BYTES = 40_000
+both_modes = pytest.mark.parametrize("mode", [Stream, TriggerStream])
 
 
 class Failure(NamedTuple):
@@ -31,9 +35,9 @@ class Failure(NamedTuple):
     """The share of the other tenants' callbacks that fail at random."""
     block_seconds: int = 1
     result_bytes: int = 600
-    replicas: int = 1
+    backlog_bytes: int = CONFIG.backlog_bytes
 
-    def stream(self):
+    def stream(self, mode=Stream):
         chance = random.Random(0).random
 
         def respond(tenant, block, seconds):
@@ -43,180 +47,226 @@ class Failure(NamedTuple):
                 return self.status if chance() < self.callback_share else 204
             return 500 if chance() < self.noise else 204
 
-        return Stream(respond, tenants=self.tenants, result_bytes=self.result_bytes, replicas=self.replicas)
+        sizes = {"result_bytes": self.result_bytes, "backlog_bytes": self.backlog_bytes}
+        return mode(respond, tenants=self.tenants, **sizes)
 
-    def run(self, stream=None):
-        seconds = START + self.seconds + 20
-        return (stream or self.stream()).run(seconds, block_seconds=self.block_seconds, drain_seconds=600)
+    def run(self, stream):
+        return stream.run(START + self.seconds + 20, block_seconds=self.block_seconds, drain_seconds=900)
 
 
 @st.composite
 def failures(draw):
-    tenants = draw(st.integers(1, 5) | st.integers(1, 300))
+    tenants = draw(st.integers(1, 5) | st.integers(1, 200))
     seconds = draw(st.integers(2, max(70, min(900, MAX_OUTCOMES // tenants))))
-    block_seconds = min(12, math.ceil(tenants * (seconds + START) / MAX_OUTCOMES))
-    # Close to half, the estimated share of the tenants may fall on either side.
-    minority, majority = st.integers(1, max(1, tenants // 3)), st.integers(tenants - tenants // 4, tenants)
     return Failure(
-        status=draw(st.sampled_from([*sorted(REJECTION_STATUSES), 401, 404, 408, 429, 500, 503, TIMEOUT])),
+        status=draw(st.sampled_from([301, 400, 401, 404, 408, 409, 413, 415, 422, 429, 500, 503, TIMEOUT])),
         tenants=tenants,
-        failing_tenants=draw(st.just(tenants) | majority | minority),
-        callback_share=draw(st.just(1) | st.floats(0.3, 1)),
+        failing_tenants=draw(st.integers(1, tenants)),
+        callback_share=draw(st.just(1) | st.floats(0.05, 1)),
         seconds=seconds,
         noise=draw(st.sampled_from([0, 0.02])),
-        block_seconds=block_seconds,
-        result_bytes=draw(st.sampled_from([600, 60_000])),
-        replicas=draw(st.sampled_from([1, 3])),
+        block_seconds=min(24, math.ceil(tenants * (seconds + START) / MAX_OUTCOMES)),
+        result_bytes=draw(st.sampled_from([600, SHORT_BYTES])),
+        backlog_bytes=draw(st.sampled_from([CONFIG.backlog_bytes, SMALL_BACKLOG_BYTES])),
     )
 
 
-def measure_delay(stream, tenants):
-    """Return the longest time from a block to the arrival of one of these tenants' outcomes."""
-    delays = [
-        at - stream.sent_at[block] for (tenant, block), at in stream.arrivals.items() if tenant in tenants
-    ]
-    return max(delays, default=0)
-
-
+@both_modes
 @settings(max_examples=settings().max_examples, deadline=None)
-@given(failures())
-def test_partial_failure_is_never_worse_than_a_total_one(failure):
-    stream = failure.run()
+@given(failure=failures(), has_no_share=st.booleans())
+def test_each_accepted_event_ends_in_a_callback_and_no_result_is_lost(mode, failure, has_no_share):
+    stream = failure.stream(mode)
+    if has_no_share and mode is Stream:
+        stream.exceed_shares()
 
-    is_rejection, is_certain = failure.status in REJECTION_STATUSES, failure.callback_share == 1
-    is_selective = is_rejection and failure.failing_tenants < failure.tenants
-    assert stream.missing == stream.dead_letters.keys()
-    assert not any(letter.is_overflow for _, letter in stream.dead_letters.values())
-    if 2 * failure.failing_tenants > failure.tenants and not is_selective:
-        # The share of a slow stream's tenants is estimated from few outcomes.
-        allowed = 0 if is_certain or failure.block_seconds == 1 else len(stream.arrivals) // 100
-        assert len(stream.missing) <= allowed
-    elif is_certain or not is_rejection:
-        assert not stream.rejected_at
-        assert measure_delay(stream, range(failure.failing_tenants, failure.tenants)) < 20
-        for (tenant, block), (at, letter) in stream.dead_letters.items():
-            assert tenant < failure.failing_tenants
-            assert letter.category == (PERMANENT if is_rejection else TRANSIENT)
-            assert not is_rejection or at - stream.sent_at[block] < 60 + 2 * (failure.block_seconds - 1)
+    failure.run(stream)
+
+    assert (stream.missing, stream.dead_letters, stream.lost) == (set(), {}, {})
+    assert not stream.results & stream.backend.discarded
 
 
+@both_modes
 @cases(
     wrong_key=Failure(400, 12, 12),
-    wrong_key_of_a_single_tenant=Failure(400, 1, 1),
     wrong_key_in_half_of_the_pods=Failure(400, 12, 12, callback_share=0.5),
-    wrong_model=Failure(422, 2, 2, block_seconds=60, seconds=3600),
-    load_shedding=Failure(429, 30, 30, callback_share=0.5),
+    wrong_model=Failure(422, 2, 2, block_seconds=60, seconds=1800),
+    load_shedding=Failure(429, 8, 8, callback_share=0.5),
     slow_database=Failure(TIMEOUT, 1, 1, callback_share=0.7),
-    two_of_three_shards=Failure(500, 3, 2, replicas=3),
+    two_of_three_shards=Failure(500, 3, 2),
 )
-def test_outage_loses_nothing_although_tenants_are_above_their_shares(failure):
+def test_outcomes_arrive_soon_after_a_repair(failure, mode):
+    stream = failure.run(failure.stream(mode))
+
+    assert (stream.missing, stream.rejected_at) == (set(), [])
+    assert max(stream.arrivals.values()) < START + failure.seconds + 60
+
+
+@both_modes
+@cases(500, 413, TIMEOUT)
+def test_refused_tenants_delay_no_other(status, mode):
+    failure = Failure(status, 10, 3)
+
+    stream = failure.run(failure.stream(mode))
+
+    assert (stream.missing, stream.rejected_at) == (set(), [])
+    assert stream.measure_delay(range(3, 10)) < 1
+
+
+@both_modes
+@cases(400, 500, TIMEOUT)
+def test_result_that_can_never_be_stored_affects_no_other(status, mode):
+    stream = mode(lambda tenant, block, _: status if (tenant, block) == (0, 2) else 204, tenants=2).run(150)
+
+    assert (stream.missing, stream.rejected_at, stream.dead_letters) == ({(0, 2)}, [], {})
+    assert stream.measure_delay(range(2)) < 1
+    ((tenant, waiting),) = stream.waiting.by_tenant.items()
+    assert (tenant, waiting.count, waiting.status) == ("0", 1, None if status == TIMEOUT else status)
+    assert (60 < waiting.age_seconds < 150, "outcomeCallbackUri" in waiting.error) == (True, True)
+
+
+@both_modes
+def test_good_results_of_a_short_refusal_pass_the_unstorable_ones_of_their_tenant(mode):
+    def respond(tenant, block, seconds):
+        return 400 if block % 2 or 60 <= seconds < 75 else 204
+
+    stream = mode(respond, tenants=1).run(100, drain_seconds=120)
+
+    assert stream.missing == {(0, block) for block in range(1, 100, 2)}
+
+
+@both_modes
+def test_retries_of_a_long_backlog_are_limited(mode):
+    stream = mode(lambda *_: 500, tenants=2).run(300, drain_seconds=300)
+
+    assert sum(at >= 540 for at in stream.backend.failed_at) <= 3 * 50
+
+
+@both_modes
+def test_only_410_is_final_at_once(mode):
+    stream = mode(lambda *_: 410, tenants=1).run(1, drain_seconds=60)
+
+    assert (list(stream.dead_letters), len(stream.backend.failed_at)) == ([(0, 0)], 1)
+
+
+@both_modes
+@cases(
+    younger=(RETENTION_SECONDS - 600, 500, 1, []),
+    expired=(RETENTION_SECONDS, 500, 0, ["0"]),
+    repaired_during_an_outage_of_the_platform=(2 * RETENTION_SECONDS, 204, 0, []),
+)
+def test_outcome_expires_only_by_a_failure_after_seven_days(age, status, waiting_count, lost, mode):
+    stream = mode(lambda *_: status if stream.clock.skipped_seconds else 500, tenants=1)
+    stream.actions[40] = lambda: setattr(stream.clock, "skipped_seconds", age)
+
+    stream.run(1, drain_seconds=300)
+
+    assert (len(stream.waiting.by_tenant) if stream.missing else 0, list(stream.lost)) == (
+        waiting_count,
+        lost,
+    )
+    assert bool(stream.missing) == (status != 204)
+
+
+@both_modes
+def test_purge_ends_the_retries_of_one_tenant(mode):
+    stream = mode(lambda _, __, seconds: 500 if seconds < 200 else 204, tenants=2)
+    stream.actions[120] = lambda: stream.purge("0")
+
+    stream.run(100, drain_seconds=300)
+
+    assert (stream.missing, stream.lost) == ({(0, block) for block in range(100)}, {})
+
+
+@both_modes
+def test_tenant_without_room_gets_429_and_the_others_do_not(mode):
+    sizes = {"backlog_bytes": SMALL_BACKLOG_BYTES} if mode is Stream else {"backlog_bytes": 1_000_000}
+    stream, checked = mode(lambda tenant, _, __: 204 if tenant else 400, tenants=2, **sizes), []
+
+    async def send_own_events():
+        await stream.admit("1")
+        for tenant_id in ("0", "0..staging"):
+            with pytest.raises(OutcomesFull):
+                await stream.admit(tenant_id)
+            checked.append(tenant_id)
+
+    stream.actions[190] = send_own_events
+    stream.run(200)
+
+    assert (len(checked), stream.rejected_at) == (2, [])
+    assert ({tenant for tenant, _ in stream.missing}, stream.measure_delay([1]) < 1) == ({0}, True)
+
+
+@both_modes
+def test_total_outage_ends_in_429_for_shared_events(mode):
+    failure = Failure(503, 20, 20, seconds=200, backlog_bytes=200_000 if mode is Stream else 2_000_000)
+
+    stream = failure.run(failure.stream(mode))
+
+    assert (bool(stream.rejected_at), stream.missing, stream.backend.discarded) == (True, set(), set())
+    assert mode is not Stream or stream.peak_bytes < 10 * FULL_SHARE * failure.backlog_bytes
+
+
+def test_stopped_function_gets_no_events_and_its_overflow_is_reported():
+    failure = Failure(400, 2, 1, seconds=400, backlog_bytes=SMALL_BACKLOG_BYTES)
     (stream := failure.stream()).exceed_shares()
 
     failure.run(stream)
 
-    assert (stream.missing, stream.discards) == (set(), 0)
-    assert max(stream.arrivals.values()) < START + failure.seconds + 120
+    assert (stream.missing, {tenant for tenant, _ in stream.backend.discarded}) == (set(), {0})
+    assert stream.results == stream.arrivals.keys() - stream.backend.discarded
 
 
-@cases(
-    wrong_key=Failure(400, 10, 10),
-    single_tenant=Failure(400, 1, 1, seconds=1500),
-    load_shedding=Failure(500, 10, 10, callback_share=0.9, seconds=300),
-    most_tenants=Failure(TIMEOUT, 10, 6, seconds=300),
-)
-def test_senders_get_429_before_a_backlog_overflows(failure):
-    failure = failure._replace(result_bytes=60_000, seconds=max(failure.seconds, 200))
+@cases(small=(600, 30), large=(SHORT_BYTES, 0))
+def test_consumer_posts_small_results_itself(result_bytes, direct_count):
+    stream = Stream(lambda *_: 204, tenants=3, result_bytes=result_bytes).run(10, drain_seconds=5)
 
-    stream = failure.run()
-
-    assert stream.rejected_at
-    assert (stream.missing, stream.dead_letters) == (set(), {})
+    assert (stream.missing, stream.direct_count) == (set(), direct_count)
 
 
-@cases(500, 413, TIMEOUT)
-def test_refused_minority_stops_no_sender_beside_random_failures(status):
-    failure = Failure(status, 5, 2, noise=0.05, seconds=300, result_bytes=CONFIG.backlog_bytes // 200)
+def test_outcomes_in_the_bucket_outlast_a_restart_and_leave_nothing_behind():
+    failure = Failure(500, 5, 5)
+    stream = failure.stream(TriggerStream)
+    stream.actions |= {60: stream.restart, 400: stream.restart}
 
-    stream = failure.run()
+    failure.run(stream)
 
-    assert (stream.rejected_at, {tenant for tenant, _ in stream.missing}) == ([], {0, 1})
-    assert measure_delay(stream, range(2, 5)) < 15
-
-
-@pytest.mark.parametrize(("tenants", "block_seconds"), [(1, 1), (1, 12), (2, 1), (30, 12)])
-@cases((400, PERMANENT), (500, TRANSIENT), (TIMEOUT, TRANSIENT))
-def test_result_that_can_never_be_stored_affects_no_other(status, category, tenants, block_seconds):
-    stream = Stream(lambda tenant, block, _: status if (tenant, block) == (0, 2) else 204, tenants=tenants)
-
-    stream.run(150, block_seconds=block_seconds)
-
-    at, letter = stream.dead_letters[0, 2]
-    assert (stream.missing, stream.rejected_at, letter.category) == ({(0, 2)}, [], category)
-    assert category == TRANSIENT or at - stream.sent_at[2] < 60
-    assert measure_delay(stream, range(tenants)) < 1
-    assert stream.control_plane.replicas[0].describe_outages() == []
+    assert stream.missing == set()
+    assert [key for key in stream.objects.objects if not key.endswith("summary")] == []
 
 
-def test_results_that_can_never_be_stored_do_not_prolong_an_outage():
-    def respond(tenant, block, seconds):
-        return 500 if START <= seconds < 1200 or block % 20 == 0 else 204
-
-    stream = Stream(respond, tenants=1).run(1500)
-
-    assert [block for _, block in stream.missing - stream.dead_letters.keys() if block < 1400] == []
-
-
-def test_oversized_results_of_every_tenant_become_permanent():
-    stream = Stream(lambda tenant, block, _: 413 if block % 3 == 1 else 204, tenants=4).run(
-        60, drain_seconds=60
-    )
-
-    assert stream.dead_letters.keys() == {(tenant, block) for tenant in range(4) for block in range(1, 60, 3)}
-    assert {letter.category for _, letter in stream.dead_letters.values()} == {PERMANENT}
-
-
-def test_wrong_key_loses_nothing_during_rolling_updates_of_the_backend():
-    chance = random.Random(0).random
-
-    def respond(tenant, block, seconds):
-        wrong_pods = min((seconds - START) / 40, (240 - seconds) / 40)
-        return 400 if chance() < wrong_pods else 204
-
-    assert Stream(respond, tenants=12).run(250, drain_seconds=120).missing == set()
-
-
-def test_rate_limit_of_the_backend_spreads_a_burst():
+@both_modes
+def test_rate_limit_of_the_backend_spreads_a_burst(mode):
     requests = {}
 
     def respond(tenant, block, seconds):
         requests[int(seconds)] = requests.get(int(seconds), 0) + 1
         return 204 if requests[int(seconds)] <= 3 else 429
 
-    assert Stream(respond, tenants=30).run(30, drain_seconds=900).missing == set()
+    assert mode(respond, tenants=30).run(10, drain_seconds=3000).missing == set()
 
 
 def limit_control_plane(stream):
     """Let it handle 500 requests a second. Return a list that gets the queue's length at each request."""
-    report, processor, waiting, lengths = stream.control_plane.report, asyncio.Lock(), set(), []
+    report, processor, waiting, lengths = stream.callbacks.report, asyncio.Lock(), set(), []
 
-    async def report_in_turn(*outcome):
-        waiting.add(outcome)
+    async def report_in_turn(notice, outcome):
+        waiting.add(notice.meta.id)
         lengths.append(len(waiting))
         async with processor:
             await asyncio.sleep(1 / 500)
-        waiting.remove(outcome)
-        return await report(*outcome)
+        waiting.discard(notice.meta.id)
+        await report(notice, outcome)
 
-    stream.control_plane.report = report_in_turn
+    stream.callbacks.report = report_in_turn
     return lengths
 
 
 @pytest.mark.long
 def test_recovery_of_a_thousand_tenants_does_not_flood_the_control_plane():
-    stream = Stream(lambda _, __, seconds: 500 if seconds < 200 else 204, tenants=1000)
+    stream = Stream(lambda _, __, seconds: 500 if seconds < 100 else 204, tenants=1000)
     lengths = limit_control_plane(stream)
 
-    stream.run(200, block_seconds=12, drain_seconds=200)
+    stream.run(100, block_seconds=25, drain_seconds=200)
 
     assert stream.missing == set()
     assert max(lengths) < MAX_CONNECTIONS / 2
@@ -230,13 +280,6 @@ def test_timeouts_of_many_tenants_do_not_slow_the_recovery_of_others():
     stream = Stream(respond, tenants=500)
     limit_control_plane(stream)
 
-    stream.run(120, block_seconds=2, drain_seconds=60)
+    stream.run(120, block_seconds=12, drain_seconds=60)
 
     assert {tenant for tenant, _ in stream.missing} == set(range(200))
-
-
-def test_410_is_permanent_at_once():
-    stream = Stream(lambda *_: 410, tenants=1).run(1)
-
-    ((at, letter),) = stream.dead_letters.values()
-    assert (at < 1, letter.category) == (True, PERMANENT)

@@ -3,12 +3,13 @@
 import asyncio
 import json
 from dataclasses import replace
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from automation.consumer import messages
 from automation.consumer.attempts import Attempts
+from automation.consumer.backlogs import Backlog, Subscriber
 from automation.consumer.config import DispatcherConfig
 from automation.consumer.http_client import HttpResponse
 from automation.consumer.replica import Replica
@@ -17,7 +18,7 @@ from automation.events.http_binding import STRUCTURED
 from automation.events.http_event import parse_http_event
 from automation.events.model import FunctionId
 from automation.events.outcome_events import SUCCESS
-from automation.invocations.routing_decisions import NO_SUBSCRIBERS_HEADER
+from automation.invocations.routing_decisions import MEDIA_TYPE, NO_SUBSCRIBERS_HEADER, RoutingDecision
 from automation.invocations.start_events import TraceContext, start_events
 from kn_common.system import REAL
 from tests.automation.consumer.test_consumer import ROUTES, message
@@ -72,3 +73,22 @@ async def test_simultaneous_responses_share_only_a_quick_decision_that_nothing_s
     responses = await asyncio.gather(*(attempts.post(event, ROUTES.custom_events) for event in events))
 
     assert ({response.status for response in responses}, http.request.call_count) == ({202}, requests)
+
+
+@pytest.mark.parametrize(
+    ("tenant", "subscribers", "is_paused"),
+    [("acme", ("acme", "acme"), True), ("", ("acme", "other"), False), ("", ("acme",), True)],
+    ids=["own event", "shared event", "shared event whose only subscriber is full"],
+)
+async def test_full_subscriber_pauses_the_senders_of_its_own_tenant(tenant, subscribers, is_paused):
+    functions = tuple(FunctionId(name, f"f{number}") for number, name in enumerate(subscribers))
+    decision = HttpResponse(200, {"content-type": MEDIA_TYPE}, RoutingDecision(functions, True).encode())
+    replica = Replica(
+        Mock(), DispatcherConfig(queue="events", routes=ROUTES, reply_exchange="replies"), Mock()
+    )
+    replica.backlogs.replace([Backlog(subscriber=Subscriber(functions[0].name, functions[0]), is_full=True)])
+    attempts = Attempts(replica, Mock(request=AsyncMock(return_value=decision)), AsyncMock(), Mock())
+
+    await attempts.post(message(headers={"ce-thirdpartyid": tenant} if tenant else {}), ROUTES.custom_events)
+
+    assert replica.backlogs.is_full(("order.paid", "shop", tenant)) == is_paused

@@ -14,8 +14,8 @@ from automation.consumer.leader import Leader
 from automation.consumer.messages import notice_message
 from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
-from automation.consumer.routes import ISOLATED_OUTCOMES
 from components.manifests.rabbitmq_cluster import SIZES
+from components.manifests.rabbitmq_topology import TENANT_OUTCOMES
 from tests.automation.consumer.outcome_stream import CONFIG, Clock
 
 REQUEST_SECONDS = 0.001
@@ -43,7 +43,7 @@ class RabbitMq:
         self.clock.run(lead())
 
     async def add(self, tenants, event=EVENT):
-        subscribers = (Subscriber(f"{ISOLATED_OUTCOMES}{tenant}") for tenant in tenants)
+        subscribers = (Subscriber(f"{TENANT_OUTCOMES}{tenant}") for tenant in tenants)
         additions = (self.leader.add(each, event, has_record=False) for each in subscribers)
         return await asyncio.gather(*additions, return_exceptions=True)
 
@@ -95,12 +95,13 @@ def test_failed_batch_is_not_taken_for_overflow():
     rabbit.run(test)
 
 
-@pytest.mark.parametrize(("environment", "least", "most"), [("dev", 1000, 1024), ("prd", 2500, 2560)])
-def test_limits_the_number_of_queues(environment, least, most):
+@pytest.mark.parametrize(("environment", "queues"), [("dev", 512), ("prd", 1280)])
+def test_outcomes_share_a_queue_once_there_are_too_many(environment, queues):
     rabbit = RabbitMq(environment)
 
     async def test():
-        assert least <= sum(await rabbit.add(range(3000))) == len(rabbit.lengths) <= most
+        assert sum(await rabbit.add(range(3000))) == sum(rabbit.lengths.values()) == 3000
+        assert len(rabbit.lengths) == queues + 1
 
     rabbit.run(test)
 
@@ -115,7 +116,7 @@ def test_queues_take_turns_and_a_large_backlog_gets_more():
         await asyncio.sleep(10)
         assert rabbit.declarations.total() <= 2000
         assert len(rabbit.declarations) == 1000
-        assert rabbit.declarations[rabbit.replica.queues.backlog(f"{ISOLATED_OUTCOMES}999")] >= 30
+        assert rabbit.declarations[rabbit.replica.queues.backlog(f"{TENANT_OUTCOMES}999")] >= 30
 
     rabbit.run(test)
 

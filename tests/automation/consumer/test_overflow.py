@@ -21,7 +21,6 @@ from automation.dead_letters.model import WAITING_KEY
 from automation.dead_letters.shares import QueueUsage
 from automation.dead_letters.stores import DeadLetterQueue
 from automation.dead_letters.views import describe
-from automation.errors import OutcomeRefused
 from automation.events.outcome_events import SUCCESS
 from components.manifests.broker import RETRIES
 from tests.automation.consumer.test_consumer import ROUTES, START, message
@@ -79,12 +78,8 @@ async def test_429_of_a_receiver_is_a_failure(replica, retries):
 
 
 @pytest.mark.parametrize("retries", [0, RETRIES])
-@pytest.mark.parametrize(
-    ("status", "stored"), [(OutcomeRefused.status, 0), (503, 1)], ids=["refusal", "outage"]
-)
-async def test_share_limits_only_the_overflow_of_refused_outcomes(replica, retries, status, stored):
+async def test_share_discards_no_outcome_whose_queue_refuses_it(replica, retries):
     replica.shares.update({DeadLetterQueue.WAITING: QueueUsage(lengths=Counter(acme=30_000))}, time.time())
-    replica.outcomes.record_failure("acme", status)
 
-    assert len(await receive(replica, OUTCOME, COMMANDS, retries)) == stored
-    assert replica.metrics.count_discard.call_count == 1 - stored
+    assert len(await receive(replica, OUTCOME, COMMANDS, retries)) == 1
+    replica.metrics.count_discard.assert_not_called()

@@ -1,74 +1,88 @@
-"""The path of outcomes from a Trigger's queue to the backend, with default limits and on a virtual clock.
+"""The path from a result to the backend with Triggers and on the local platform, on a virtual clock.
 
-The control plane's callbacks are real. As in eventing-rabbitmq's dispatcher, all tenants share the slots, and
-an outcome keeps its slot during the backoff.
+The control plane's callbacks and their retries are real. As in eventing-rabbitmq's dispatcher, all tenants
+share the slots, and an outcome keeps its slot during the backoff.
 """
 
 import asyncio
-import base64
-import itertools
-import json
-import random
 
-from automation.dead_letters.causes import REJECTED, is_retryable_status, reason_of_failure
-from automation.dead_letters.views import PERMANENT, TRANSIENT
-from automation.errors import CallbackFailed
+from automation.dead_letters.causes import is_retryable_status
+from automation.events.field_readers import header_attributes
+from automation.functions.waiting_outcomes import FULL_SHARE
+from automation.runs.callback_requests import Receiver
+from automation.runs.stored_callbacks import RETRY_SECONDS, StoredCallbacks
 from components.manifests.trigger import LONG_RETRY_DELIVERY, MAX_PARALLELISM
-from tests.automation.consumer.outcome_stream import ControlPlane
+from tests.automation.consumer.outcome_stream import CONFIG, BlockStream, create_callbacks, report
+from tests.automation.memory_stores import MemoryObjects, MemoryScanCursor
 
 
-class TriggerStream:
-    """Each block has one outcome for each tenant. Dead letters are not replayed."""
+class TriggerStream(BlockStream):
+    """The replicas of the control plane share a bucket."""
 
-    def __init__(self, respond, *, tenants, replicas=1):
-        self.control_plane = ControlPlane(respond, replicas)
-        self.clock, self.arrivals = self.control_plane.clock, self.control_plane.arrivals
-        self.sent_at = {}
-        self.dead_letters = {}
-        """The time and the category of each dead letter, by tenant and block."""
-        self._tenants, self._queue = tenants, asyncio.Queue()
+    def __init__(self, respond, *, tenants, result_bytes=600, backlog_bytes=CONFIG.backlog_bytes, replicas=2):
+        super().__init__(respond, tenants, result_bytes)
+        self.objects, self._cursor, self._queue = MemoryObjects(), MemoryScanCursor(), asyncio.Queue()
+        self._limit_bytes = int(FULL_SHARE * backlog_bytes)
+        self._replicas = [self._create_replica() for _ in range(replicas)]
 
     @property
-    def missing(self):
-        """The tenant and the block of each outcome that the backend has not accepted."""
-        return set(itertools.product(range(self._tenants), self.sent_at)) - self.arrivals.keys()
+    def waiting(self):
+        return self._replicas[-1][0].waiting
 
-    def run(self, seconds, *, block_seconds=1, drain_seconds=0):
-        """Send blocks for some time, and then wait until no outcome is left, for at most `drain_seconds`."""
-        self.clock.run(self._run(seconds, block_seconds, drain_seconds))
-        return self
+    @property
+    def lost(self):
+        return self._replicas[-1][0].lost.read()
 
-    async def _run(self, seconds, block_seconds, drain_seconds):
-        slots = [asyncio.create_task(self._dispatch()) for _ in range(MAX_PARALLELISM)]
-        for block in range(seconds // block_seconds):
-            self.sent_at[block] = self.clock.seconds
-            for tenant in random.Random(block).sample(range(self._tenants), self._tenants):
-                self._queue.put_nowait((tenant, block))
-            await asyncio.sleep(block_seconds)
-        await asyncio.wait(
-            [asyncio.create_task(self._queue.join()), *slots],
-            timeout=drain_seconds,
-            return_when=asyncio.FIRST_COMPLETED,
+    async def admit(self, tenant=""):
+        self.clock.random.choice(self._replicas)[0].require_room(tenant)
+
+    async def purge(self, tenant):
+        await self._replicas[-1][0].purge(tenant, 10**6)
+
+    def restart(self):
+        """Replace all replicas, in the middle of their work."""
+        self._replicas = [self._create_replica() for _ in self._replicas]
+        for task in self._retries:
+            task.cancel()
+        self._retries = [asyncio.create_task(self._retry(*replica[:2])) for replica in self._replicas]
+
+    def _create_replica(self):
+        is_due, receivers = asyncio.Event(), {Receiver.BACKEND: self.backend}
+        stored = StoredCallbacks(
+            self.objects, self._cursor, receivers, self._limit_bytes, is_due.set, self.clock
         )
-        for slot in filter(asyncio.Task.done, slots):
-            slot.result()
+        return stored, is_due, create_callbacks(self.backend, self.clock, stored)
+
+    def _start(self):
+        self._slots = [asyncio.create_task(self._dispatch()) for _ in range(MAX_PARALLELISM)]
+        self._retries = [asyncio.create_task(self._retry(*replica[:2])) for replica in self._replicas]
+
+    def _stop(self):
+        for task in filter(asyncio.Task.done, (*self._slots, *self._retries)):
+            task.result()
+
+    def _invoke(self, tenant, block):
+        self._queue.put_nowait((tenant, block))
+
+    async def _retry(self, stored, is_due):
+        while True:
+            is_due.clear()
+            await stored.run_once()
+            timer = asyncio.get_running_loop().call_later(stored.next_interval() or RETRY_SECONDS, is_due.set)
+            await is_due.wait()
+            timer.cancel()
 
     async def _dispatch(self):
         while True:
             key = await self._queue.get()
-            if category := await self._deliver(*key):
-                self.dead_letters[key] = self.clock.seconds, category
-            self._queue.task_done()
+            if not await self._deliver(self._run_function(*key)):
+                self.dead_letters[key] = self.clock.seconds
 
-    async def _deliver(self, tenant, block):
-        """Return the category of the outcome's dead letter, or None if the backend has accepted it."""
+    async def _deliver(self, result):
         for retry in range(LONG_RETRY_DELIVERY["retry"] + 1):
             await asyncio.sleep(retry)
-            if not (error := await self.control_plane.report(tenant, block)):
-                return None
-            is_stored = isinstance(error, CallbackFailed) and error.should_dead_letter
-            if is_stored or not is_retryable_status(error.status):
-                response = base64.b64encode(json.dumps({"error": error.message}).encode()).decode()
-                attributes = {"knativeerrorcode": f"{error.status}", "knativeerrordata": response}
-                return PERMANENT if reason_of_failure(attributes) == REJECTED else TRANSIENT
-        return TRANSIENT
+            *_, callbacks = self.clock.random.choice(self._replicas)
+            response = await report(callbacks, header_attributes(result.headers), result.body)
+            if response.is_success or not is_retryable_status(response.status):
+                break
+        return response.is_success

@@ -51,7 +51,7 @@ def announce(lengths, age_seconds=0):
     platform=({"": 40_000}, {"source": "ci"}, False),
     poison_queue_has_room=({"acme": 25_000}, {"replaycount": "3"}, False),
     outcome_during_an_outage=({"acme": 25_000}, {"type": SUCCESS, "status": 503}, False),
-    refused_outcome=({"acme": 25_000}, {"type": SUCCESS, "status": 409}, True),
+    refused_outcome=({"acme": 25_000}, {"type": SUCCESS, "status": 409}, False),
     rejected_outcome=({"acme": 25_000}, {"type": SUCCESS, "status": 400}, True),
 )
 def test_only_a_tenant_above_its_share_loses_events(lengths, fields, is_discarded):

@@ -12,19 +12,22 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
-from automation.adapters.http.event_sinks import SigningSink, scheduler_sink
-from automation.errors import DependencyUnavailable, InvalidEvent
-from automation.events.configuration import Configuration
+from automation.adapters.http.event_sinks import scheduler_sink
+from automation.adapters.http.http_sinks import SigningSink
+from automation.errors import CallbackFailed, DependencyUnavailable, InvalidEvent
+from automation.events.field_readers import header_attributes
+from automation.events.model import FunctionId
+from automation.events.outcome_events import InvocationIds, build_response
 from automation.events.parser import parse
 from automation.function_stacks.applied_settings import is_outdated
 from automation.functions.program import function_args, function_program
-from automation.functions.state import FunctionState
 from automation.outbox.cloudevents import callback
 from automation.outbox.sinks import BreakerPolicy, CircuitBreaker, EventRejected, OutcomeSink
+from automation.runs.callback_requests import Receiver
 from automation.runs.callbacks import OutcomeCallbacks
-from components.manifests.invocation_history import HistorySettings
 from components.settings.delivery import DeliverySettings
 from components.settings.tenants import TenantSettings
+from service.consumer.backend import ResultBackend
 from tests.automation import factories
 from tests.automation.environments import settings
 from tests.automation.fakes import Broker
@@ -38,7 +41,7 @@ UNAVAILABLE = DependencyUnavailable("it does not respond")
 
 class Receivers:
     def __init__(self):
-        self.scheduler, self.backend, self.state = Broker(), Broker(), factories.running()
+        self.scheduler, self.backend = Broker(), Broker()
         self.backend.send = lambda message: self.backend.sent.append(json.loads(message.body))
         self.find_sender = AsyncMock(return_value=factories.FUNCTION)
         policy = BreakerPolicy(failures=2, open_seconds=60)
@@ -46,12 +49,9 @@ class Receivers:
             scheduler=OutcomeSink(self.scheduler, CircuitBreaker(policy)),
             backend=self.backend,
             find_sender=self.find_sender,
-            get_state=AsyncMock(side_effect=lambda function: self.state),
-            is_tenant_deleted=lambda tenant: tenant == "deleted",
-            settings=settings(),
         )
 
-    async def report(self, end="success", tenant="tp1", is_from_broker=True, **data):
+    async def report(self, end="success", tenant="tp1", is_from_broker=True, only="", **data):
         attributes = {"id": "1", "source": "io.knative.lambda/f", "type": f"io.knative.lambda.response.{end}"}
         attributes |= {
             "subject": "f",
@@ -61,7 +61,7 @@ class Receivers:
         }
         notice = parse(attributes, {"contextId": "c-1", **data}, correlation_id="c", traceparent=None)
         await self.callbacks.report(
-            factories.with_meta(notice, is_from_broker=is_from_broker), notice.outcome
+            factories.with_meta(notice, is_from_broker=is_from_broker, callback_receiver=only), notice.outcome
         )
 
 
@@ -84,14 +84,35 @@ async def test_scheduler_receives_entries_or_error_of_its_own_runs(end, data, en
     assert (receivers.scheduler.sent, len(receivers.backend.sent)) == ([expected], 4)
 
 
-async def test_rejection_is_final_and_an_outage_affects_only_its_receiver(receivers):
+async def test_rejection_by_the_scheduler_is_final_and_an_outage_affects_only_its_receiver(receivers):
     receivers.scheduler.error = EventRejected("400")
-    with pytest.raises(InvalidEvent, match="did not accept the result of c-1"):
+    with pytest.raises(InvalidEvent, match="schedulerUri: 400"):
         await receivers.report()
     for receivers.scheduler.error in (UNAVAILABLE, UNAVAILABLE, None):
-        with pytest.raises(DependencyUnavailable):
+        with pytest.raises(CallbackFailed) as raised:
             await receivers.report()
+        assert raised.value.receiver == Receiver.SCHEDULER
     assert len(receivers.backend.sent) == 4
+
+
+@cases((Receiver.SCHEDULER, 1, 0), (Receiver.BACKEND, 0, 1))
+async def test_retry_for_one_receiver_does_not_reach_the_other(only, to_scheduler, to_backend, receivers):
+    await receivers.report(only=only)
+
+    assert (len(receivers.scheduler.sent), len(receivers.backend.sent)) == (to_scheduler, to_backend)
+
+
+@cases(UNAVAILABLE, EventRejected("400"))
+async def test_retry_reaches_both_receivers_if_both_have_failed(scheduler_error, receivers):
+    receivers.scheduler.error, receivers.backend.send_async = (
+        scheduler_error,
+        AsyncMock(side_effect=UNAVAILABLE),
+    )
+
+    with pytest.raises(CallbackFailed) as raised:
+        await receivers.report()
+
+    assert raised.value.receiver == ""
 
 
 async def test_callbacks_are_concurrent_and_only_an_unreachable_receiver_opens_the_breaker():
@@ -129,9 +150,7 @@ async def test_timeouts_of_some_results_do_not_open_the_breaker(receivers):
     await receivers.report()
 
 
-async def test_backend_gets_masked_results_and_no_error_texts(receivers):
-    masked = Configuration(calls=HistorySettings(mask=("email",)))
-    receivers.state = factories.with_spec(receivers.state, configuration=masked)
+async def test_backend_gets_results_and_errors_unchanged(receivers):
     await receivers.report(result={"body": {"Email": "ada@a.test", "text": "to ada@a.test", "n": 1}})
     await receivers.report("error", error={**ERROR, "message": "ValueError: ada@a.test"}, willReplay=True)
 
@@ -143,27 +162,53 @@ async def test_backend_gets_masked_results_and_no_error_texts(receivers):
         "event": {"id": "e", "correlationId": "c"},
         "time": "2026-01-31T12:00:00+00:00",
         "succeeded": True,
-        "result": {"Email": "masked", "text": "to masked", "n": 1},
+        "result": {"Email": "ada@a.test", "text": "to ada@a.test", "n": 1},
         "error": None,
         "willReplay": False,
     }
-    assert (failure["error"]["message"].split(":")[0], failure["willReplay"]) == ("ValueError", True)
-    assert "ada" not in str(failure)
+    assert (failure["error"], failure["willReplay"]) == (
+        {"code": "X", "message": "ValueError: ada@a.test"},
+        True,
+    )
+
+
+async def test_result_arrives_without_a_record_of_its_function(receivers):
+    receivers.find_sender.return_value = None
+
+    await receivers.report(result={"body": 7})
+
+    (sent,) = receivers.backend.sent
+    assert (sent["tenant"], sent["function"], sent["result"]) == ("tp1", "f", 7)
+
+
+def respond(function, status=200, **data):
+    """Return a function's response, with the names that the consumer adds."""
+    response = build_response(InvocationIds.read(function, {"id": "e"}), status, data, factories.NOW)
+    return response.headers | {"ce-subject": str(function)}, response.body
+
+
+@cases({"body": {"n": 1.5, "text": "é"}}, {"body": None}, {"statusCode": 500, "body": "no"})
+async def test_consumer_sends_the_same_request_as_the_control_plane(result, receivers):
+    headers, body = respond(function := FunctionId("tp1..pr-7", "parser"), result=result)
+    notice = parse(header_attributes(headers), json.loads(body), correlation_id="e", traceparent=None)
+    receivers.backend.send_async = AsyncMock()
+
+    await receivers.callbacks.report(factories.with_meta(notice, is_from_broker=True), notice.outcome)
+
+    request = ResultBackend(receivers.backend).build_request(headers, body, function)
+    receivers.backend.send_async.assert_awaited_once_with(request)
 
 
 @cases(
-    never_had_a_record=(None, "tp1", "f", True),
-    deleted_tenant=(None, "deleted", "f", False),
-    deleted_tenant_whose_function_is_cached=(factories.FUNCTION, "tp1", "parser1", False),
+    failure=(500, {"error": ERROR}),
+    run_of_the_scheduler=(200, {"contextId": "c-1"}),
+    large_result=(200, {"result": {"body": "x" * 10_000}}),
+    other_tenant_in_the_data=(200, {"third_party_id": "other", "parser_id": "parser1"}),
 )
-async def test_result_is_withheld_if_the_masks_are_unknown(function, tenant, name, has_succeeded, receivers):
-    receivers.find_sender.return_value, receivers.state = function, FunctionState(function=factories.FUNCTION)
+def test_consumer_leaves_other_outcomes_to_the_control_plane(status, data):
+    headers, body = respond(factories.FUNCTION, status, **data)
 
-    await receivers.report(tenant=tenant, result={"body": "ada@a.test"})
-
-    (sent,) = receivers.backend.sent
-    assert (sent["tenant"], sent["function"], sent["result"]) == (tenant, name, None)
-    assert (sent["succeeded"], "withheld" in str(sent["error"])) == (has_succeeded, not has_succeeded)
+    assert ResultBackend(Broker()).build_request(headers, body, factories.FUNCTION) is None
 
 
 async def test_backend_gets_no_outcome_from_another_tenant_or_from_the_api(receivers):

@@ -72,6 +72,7 @@ ALLOWED = connections("""
     service -> aws 443, api server 6443, rabbitmq 5672, broker ingress 8080, notifi 4000 5000
     service -> dead letters 8080, gateway 8081, activator 8012
     schedules -> broker ingress 8080
+    cron job -> broker ingress 8080
     dead letters -> rabbitmq 5672, broker ingress 8080
     broker ingress -> rabbitmq 5672, dns 53
     dispatcher -> rabbitmq 5672, broker ingress 8080, service 8080 8082, dead letters 8080, gateway 8081
@@ -199,7 +200,9 @@ def test_every_policy_is_declared_and_covered():
 
     `dns` also selects all pods.
     """
-    keys = "default-deny dns functions builds service dead-letters broker-ingress dispatchers source"
+    keys = (
+        "default-deny dns functions builds service dead-letters schedules broker-ingress dispatchers source"
+    )
     names = environment(serviceImageBuild="false").outputs["platform-network"]["policies"]
     assert names == [f"knative-lambda-{key}" for key in keys.split()]
     that(environment()).has("network-default-deny spec: {podSelector: {}, policyTypes: [Ingress, Egress]}")

@@ -22,6 +22,7 @@ BACKLOGS = ((CRITICAL, 1000, "5m"), (WARNING, 100, "10m"))
 """Backlog thresholds as (severity, queued events, duration)."""
 
 _STALLED_SECONDS = 60
+_OUTCOME_SECONDS = 900
 _LIST_DEAD_LETTERS = "kn-lambda dlq ls"
 
 
@@ -167,6 +168,15 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         lasts="1m",
         summary="{{ $value }} events failed on every replay and will not be retried again.",
         command=f"{_LIST_DEAD_LETTERS} --poison",
+    )
+    waited = scope.ours("knative_lambda_waiting_outcome_age_seconds")
+    yield Alert(
+        name="OutcomesWaiting",
+        when=f"max by (tenant) (max_over_time({waited}[5m])) > {_OUTCOME_SECONDS}",
+        lasts="0m",
+        summary="An outcome of tenant {{ $labels.tenant }} has waited {{ $value | humanizeDuration }} for "
+        "its callback. It is deleted after seven days.",
+        command="kn-lambda doctor",
     )
     # The range keeps the alert firing after the pod that has discarded the outcome is gone.
     discarded_at = scope.ours("dlq_outcome_discarded_timestamp_seconds")

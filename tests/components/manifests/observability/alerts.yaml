@@ -419,6 +419,15 @@
     rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-dlq-queue-dev"}: 5x20
   at: 1m
   fires: ["1 events failed on every replay and will not be retried again."]
+- alert: OutcomesWaiting
+  case: an outcome has waited for more than 15 minutes; a younger one does not count
+  series:
+    knative_lambda_waiting_outcome_age_seconds{$ours,pod="1..2",tenant="acme"}: 60 (900|960)x20
+    knative_lambda_waiting_outcome_age_seconds{$ours,pod="1",tenant="other"}: 600x20
+  at: 1m
+  labels: {tenant: acme}
+  fires: ["An outcome of tenant acme has waited 16m 0s for its callback. It is deleted after seven days."]
+  next: kn-lambda doctor
 - alert: OutcomesDiscarded
   case: the series appears with the first loss, and its pod ends; another environment does not count
   series:

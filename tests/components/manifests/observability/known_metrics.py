@@ -67,6 +67,7 @@ DEAD_LETTERS = {
 
 CONSUMER = {
     "knative_lambda_consumer_stalled_seconds": {"job", "namespace"},
+    "knative_lambda_waiting_outcome_age_seconds": {"job", "namespace", "tenant"},
     "dlq_outcome_discarded_timestamp_seconds": {"job", "namespace", "tenant"},
 }
 """The consumer's queried metrics, with their target labels."""
