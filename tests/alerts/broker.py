@@ -1,7 +1,4 @@
-"""Emulates eventing-rabbitmq with a real RabbitMQ queue and a dispatcher for each Trigger.
-
-PingSources become ready, because a rollout waits for that. They send no events.
-"""
+"""Emulates eventing-rabbitmq with a real RabbitMQ queue and a dispatcher for each Trigger."""
 
 import asyncio
 import base64
@@ -117,7 +114,6 @@ class Broker:
                         dispatchers: dict[tuple[str, str], AbstractChannel] = {}
                         while not (self._ended.is_set() or self._channel.is_closed):
                             await self._reconcile(connection, self._channel, dispatchers)
-                            await asyncio.to_thread(self._mark_ping_sources_ready)
                             await asyncio.sleep(2)
                 await asyncio.sleep(1)
 
@@ -165,14 +161,6 @@ class Broker:
             )
             dispatch = partial(self._dispatch, trigger["spec"], brokers[0]["spec"]["delivery"])
             await (await consumer_channel.get_queue(key[0])).consume(dispatch)
-
-    def _mark_ping_sources_ready(self) -> None:
-        path = f"/apis/sources.knative.dev/v1/namespaces/{self._namespace}/pingsources"
-        for source in self._server.call(path)["items"]:
-            name, generation = source["metadata"]["name"], source["metadata"]["generation"]
-            status = {"observedGeneration": generation, "conditions": [{"type": "Ready", "status": "True"}]}
-            if source.get("status") != status:
-                self._server.merge(f"{path}/{name}/status", {"status": status})
 
     async def _dispatch(self, trigger: Manifest, delivery: Manifest, event: AbstractIncomingMessage) -> None:
         """Delivers an event. Publishes its reply, or dead-letters it after the last retry."""

@@ -129,7 +129,7 @@ def assert_deployed(objects: dict[str, Manifest], number: int, traffic: list[int
     assert [target["percent"] for target in spec.get("traffic", ())] == traffic
     assert "DomainMapping" in objects
     if not traffic:
-        assert objects["PingSource"]["spec"]["schedule"] == f"0 {number} * * *"
+        assert objects["CronJob"]["spec"]["schedule"] == f"0 {number} * * *"
 
 
 async def test_each_engine_continues_the_work_of_the_other(environment: Environment, server: Server) -> None:

@@ -53,7 +53,7 @@ PATHS = {
     "services": "/apis/serving.knative.dev/v1",
     "domainmappings": "/apis/serving.knative.dev/v1beta1",
     "triggers": "/apis/eventing.knative.dev/v1",
-    "pingsources": "/apis/sources.knative.dev/v1",
+    "cronjobs": "/apis/batch/v1",
     "configmaps": "/api/v1",
     "serviceaccounts": "/api/v1",
 }
@@ -179,11 +179,6 @@ async def test_control_plane_can_list_builds(
         await automation.handle(ServiceDelete(meta=meta(2), function=FUNCTION))
 
 
-def declared_metadata(manifest: dict[str, Any]) -> dict[str, Any]:
-    """Return the metadata that an object was declared with."""
-    return {key: manifest["metadata"][key] for key in ("name", "namespace", "labels")}
-
-
 def started_at(job: dict[str, Any]) -> str:
     return str(job["metadata"]["creationTimestamp"])
 
@@ -226,11 +221,8 @@ async def test_function_lifecycle(automation: Automation, cluster: Cluster, tmp_
         specified_fields=frozenset({"schedules"}),
     )
     assert (await send(scheduled)).status == "updated"
-    (source,) = cluster.of_function("pingsources")
-    assert source["spec"]["schedule"] == "0 3 * * *"
-    cluster.accepts(
-        {key: source[key] for key in ("apiVersion", "kind", "spec")} | {"metadata": declared_metadata(source)}
-    )
+    (cron_job,) = cluster.of_function("cronjobs")
+    assert (cron_job["spec"]["schedule"], cron_job["spec"]["timeZone"]) == ("0 3 * * *", "Europe/Berlin")
 
     async def set_public(number: int, public: Public | None) -> None:
         wanted, specified = Configuration(public=public), frozenset({"public"})

@@ -174,7 +174,8 @@ def test_run_metrics_status_and_outcome_agree(kind, ending, platform, backend):
 
     outcome = eventually(lambda: backend.find_callbacks(event_id), PATIENCE_SECONDS)[0]
 
-    assert (outcome["tenant"], outcome["function"], outcome["willReplay"]) == (kind, ending, False)
+    will_replay = kind not in ("durable", "job") and ending not in ("success", "permanent")
+    assert (outcome["tenant"], outcome["function"], outcome["willReplay"]) == (kind, ending, will_replay)
     assert (outcome["succeeded"], (outcome["error"] or {}).get("code")) == (not has_failed, code)
     assert outcome["result"] == (None if has_failed else "done")
 
