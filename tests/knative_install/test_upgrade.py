@@ -68,7 +68,16 @@ def test_functions_and_waiting_runs_survive_the_upgrade(
         path = f"/apis/serving.knative.dev/v1/namespaces/{NAMESPACE}/revisions?labelSelector=parser-id={name}"
         return len(list_items(empty_cluster, path))
 
-    workstation.deploy("greeter", {"env": {"VERSION": "one"}}, {"handler.py": GREETER})
+    def has_sent_schedule():
+        cron_jobs = list_items(
+            empty_cluster, f"/apis/batch/v1/namespaces/{NAMESPACE}/cronjobs?labelSelector=parser-id"
+        )
+        return any(each.get("status", {}).get("lastSuccessfulTime") for each in cron_jobs)
+
+    schedules = [{"name": "minutes", "schedule": "* * * * *"}]
+    workstation.deploy(
+        "greeter", {"env": {"VERSION": "one"}, "schedules": schedules}, {"handler.py": GREETER}
+    )
     files = {"handler.py": WORKFLOW, "requirements.txt": DURABLE_SDK}
     workstation.deploy("order", {"on": ["order.placed"], "durable": {}}, files)
     workstation.run("send", "order.placed", "{}")
@@ -102,3 +111,4 @@ def test_functions_and_waiting_runs_survive_the_upgrade(
     eventually(lambda: find_runs("succeeded"), SECONDS)
     workstation.run("rollback", "greeter")
     assert workstation.query("invoke", "greeter", "{}") == "one"
+    eventually(has_sent_schedule, SECONDS)
