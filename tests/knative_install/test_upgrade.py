@@ -9,6 +9,7 @@ from tests.infrastructure.layout import Layout
 from tests.knative_install.conftest import DURABLE_SDK
 from tests.knative_install.test_defaults import NAMESPACE, NEEDS_TRIGGERS, SECONDS, WORKFLOW, list_items
 from tests.knative_install.workstation import Workstation
+from tests.node.public_packages import download_wheels
 from tests.releases import PREVIOUS, extract_release
 from tests.waiting import eventually
 
@@ -35,9 +36,22 @@ def chosen_keys(request):
 
 
 @pytest.fixture(scope="session")
-def workstation(prerequisites, chosen_keys, tmp_path_factory):
+def release(tmp_path_factory):
+    return extract_release(PREVIOUS, tmp_path_factory.mktemp("release"))
+
+
+@pytest.fixture(scope="session")
+def wheels(wheels, release, tmp_path_factory):
+    """The control plane of the previous release has dependencies that this one lacks."""
+    return (
+        download_wheels(release / "requirements/service.txt", tmp_path_factory.mktemp("wheels"), "--no-deps")
+        | wheels
+    )
+
+
+@pytest.fixture(scope="session")
+def workstation(prerequisites, chosen_keys, release, tmp_path_factory):
     """Each choice of keys gets a new workstation, and therefore a new cluster."""
-    release = extract_release(PREVIOUS, tmp_path_factory.mktemp("release"))
     return Workstation(tmp_path_factory.mktemp("home"), Layout.from_environment().kubeconfig, release)
 
 
