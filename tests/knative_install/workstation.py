@@ -28,10 +28,10 @@ class Workstation:
         return self.run("env", "up", "--yes", f"--kube-context={context}", *flags, *arguments)
 
     def upgrade(self) -> None:
-        """Replace the package with that of this checkout."""
-        wheel = build_wheel(self.home / "new-dist")
+        """Replace the package with that of this checkout. The cluster's network has no package index."""
+        wheel, options = build_wheel(self.home / "new-dist"), ("--quiet", "--offline", "--no-deps")
         subprocess.run(
-            [UV, "pip", "install", "--quiet", "--python", self._programs / "python", wheel], check=True
+            [UV, "pip", "install", *options, "--python", self._programs / "python", wheel], check=True
         )
 
     def run(self, *arguments: str, check: bool = True) -> str:
