@@ -5,6 +5,7 @@ from typing import Final
 
 from components.manifests.metadata import wait_for
 from components.manifests.service import NAME as SERVICE
+from components.manifests.service import VERSION_LABEL
 from components.operator_releases import EVENTING_RABBITMQ, INSTALLABLE, find_operator
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
@@ -19,7 +20,7 @@ _MAX_SHOWN: Final = 5
 
 
 def check_objects(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
-    """Report objects that are missing or not ready. Nothing is reported before the first `up`."""
+    """Report objects that are missing or not ready. Nothing is reported before a release's first `up`."""
     live = LiveObjects(cluster)
     missing, not_ready = list[str](), list[tuple[str, str]]()
     for manifest in manifests:
@@ -29,9 +30,15 @@ def check_objects(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[F
             continue
         live_object, metadata = live.find(manifest), manifest["metadata"]
         name = f"{manifest['kind']} {metadata['name']}"
-        if live_object is None and (manifest["kind"], metadata["name"]) == ("Deployment", SERVICE):
-            yield Finding(_SUBJECT, State.OK, "not deployed yet; the first update creates it")
-            return
+        if (manifest["kind"], metadata["name"]) == ("Deployment", SERVICE):
+            if live_object is None:
+                yield Finding(_SUBJECT, State.OK, "not deployed yet; the first update creates it")
+                return
+            if (release := _read_release(live_object)) and release != _read_release(manifest):
+                yield Finding(
+                    _SUBJECT, State.NOTE, f"it runs {release}; the next update replaces that release"
+                )
+                return
         if live_object is None:
             missing.append(f"{name} is missing")
         elif "deletionTimestamp" in live_object["metadata"]:
@@ -93,3 +100,8 @@ def _not_ready_reason(live_object: Manifest) -> str:
         if state.get("status", "True") != "True":
             return str(state.get("message") or state.get("reason") or f"{name} is {state['status']}")
     return ""
+
+
+def _read_release(deployment: Manifest) -> str:
+    labels = deployment.get("spec", {}).get("template", {}).get("metadata", {}).get("labels", {})
+    return str(labels.get(VERSION_LABEL, ""))

@@ -1,6 +1,7 @@
 """An environment of the previous release is upgraded as the changelog and the upgrade guide say."""
 
 import shutil
+import subprocess
 
 import pytest
 
@@ -107,6 +108,9 @@ def test_functions_and_waiting_runs_survive_the_upgrade(
     workstation.upgrade()
     new_project = workstation.home / "new" / "platform"
     workstation.run("env", "new", str(new_project))
+    backend = subprocess.check_output(["grep", "-A1", "^backend:", workstation.home / "platform/Pulumi.yaml"])
+    with (new_project / "Pulumi.yaml").open("ab") as project_file:
+        project_file.write(backend)
     for name in ("Pulumi.yaml", "__main__.py", "requirements.txt"):
         shutil.copy(new_project / name, workstation.home / "platform")
     for key in ("defaults", "eventingSharedTriggers"):
