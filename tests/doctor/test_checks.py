@@ -103,6 +103,10 @@ def rabbitmq(available):
     return EVENTS | {"status": {"conditions": conditions}}
 
 
+def release(version):
+    return SERVICE | {"spec": {"template": {"metadata": {"labels": {"app.kubernetes.io/version": version}}}}}
+
+
 def installed(*events):
     return cluster(RABBITMQ, deployments=[SERVICE], rabbitmqclusters=events)
 
@@ -184,6 +188,12 @@ BOTH, REFRESH = [EVENTS, SERVICE], "python -m engine up --refresh"
     ),
     (check_objects, cluster(RABBITMQ), BOTH, "ok: …not deployed yet…"),
     (check_objects, installed(rabbitmq("True")), BOTH, "ok: all 2 objects exist and are ready"),
+    (
+        check_objects,
+        cluster(RABBITMQ, deployments=[release("0.6.0")]),
+        [EVENTS, release("0.7.0")],
+        "note: it runs 0.6.0…",
+    ),
     (check_objects, installed(), BOTH, f"missing: RabbitmqCluster events is missing → {REFRESH}…"),
     (check_objects, installed(TERMINATING), BOTH, f"missing: …deleted → {REFRESH}…"),
     (

@@ -41,8 +41,11 @@ EXPECTED_CHANGES = (
     r" (last_failure|invocations): None became",
     r"/suspended/parser status backlog events: [05] became 7$",
     r" note: 'Its events are held",
+    r" quotas \w+ limit: None became",
+    r" stopped: False became True$",
+    r" (line|title): '.he function is paused, or its tenant is suspended' became",
 )
-"""The effects of the messages that are sent after the state is read, of isolation, and a reworded note."""
+"""The effects of the messages that are sent after the state is read, of the new defaults, and a reworded note."""
 SERIAL = "spec: {scaling: {maxReplicas: 1, containerConcurrency: 1}}"
 
 
