@@ -16,7 +16,7 @@ from tests.waiting import eventually
 
 pytestmark = pytest.mark.knative
 
-GREETER = "import os\n\ndef handler(event):\n    return os.environ['VERSION']\n"
+GREETER = "import os\n\ndef handler(event):\n    return [os.environ['VERSION']]\n"
 STORED = (
     "/api/v1/persistentvolumeclaims",
     "/apis/rabbitmq.com/v1beta1/rabbitmqclusters",
@@ -120,7 +120,7 @@ def test_functions_and_waiting_runs_survive_the_upgrade(
 
     assert (read_release(empty_cluster), list_stored(empty_cluster)) == (VERSION, stored)
     eventually(lambda: not read_collection_settings(empty_cluster), SECONDS)
-    assert workstation.query("invoke", "greeter", "{}") == "one"
+    assert workstation.query("invoke", "greeter", "{}") == ["one"]
     for name in ("order", "greeter"):
         workstation.run("deploy", str(workstation.home / name), "--env", "VERSION=two")
     eventually(lambda: count_revisions("greeter") == 1, SECONDS)
@@ -128,5 +128,5 @@ def test_functions_and_waiting_runs_survive_the_upgrade(
     workstation.run("runs", "callback", run["id"], "approval", "{}")
     eventually(lambda: find_runs("succeeded"), SECONDS)
     workstation.run("rollback", "greeter")
-    assert workstation.query("invoke", "greeter", "{}") == "one"
+    assert workstation.query("invoke", "greeter", "{}") == ["one"]
     eventually(has_sent_schedule, SECONDS)

@@ -45,7 +45,7 @@ EXPECTED_CHANGES = (
     r" stopped: False became True$",
     r" (line|title): '.he function is paused, or its tenant is suspended' became",
 )
-"""The effects of the messages that are sent after the state is read, of the new defaults, and a reworded note."""
+"""The effects of the messages that are sent after the state is read, of new defaults, and a reworded note."""
 SERIAL = "spec: {scaling: {maxReplicas: 1, containerConcurrency: 1}}"
 
 
