@@ -116,6 +116,25 @@ class Rabbit:
         query = {"count": 1, "ackmode": "reject_requeue_false", "encoding": "auto"}
         eventually(lambda: self.call("POST", f"queues/{vhost}/{queue}/get", query))
 
+    def peek_dead_letters(self, vhost, encoding="auto"):
+        """Return the queued dead letters. It takes the lock, because a count hides them while it runs."""
+        lock = f"queues/{vhost}/{rabbitmq_topology.LOCK_QUEUE}"
+        eventually(lambda: self._declare_unless_exclusive(lock))
+        try:
+            query = {"count": 100, "ackmode": "ack_requeue_true", "encoding": encoding}
+            return self.call("POST", f"queues/{vhost}/{ARGS.dead_letter_queue}/get", query)
+        finally:
+            self.call("DELETE", lock)
+
+    def _declare_unless_exclusive(self, queue):
+        try:
+            self.call("PUT", queue, {"durable": True})
+        except AssertionError as error:
+            if "exclusive" not in str(error):
+                raise
+            return False
+        return True
+
     def connections(self, vhost, user=None):
         """Names of the connections to a virtual host, of one user if given."""
         listed = self.call("GET", "connections")
@@ -498,8 +517,4 @@ def look(rabbit, vhost):
         ]
         return None if None in counts else sum(counts)
 
-    def letters():
-        query = {"count": 100, "ackmode": "ack_requeue_true", "encoding": "auto"}
-        return rabbit.call("POST", f"queues/{vhost}/{ARGS.dead_letter_queue}/get", query)
-
-    return events, letters
+    return events, partial(rabbit.peek_dead_letters, vhost)
