@@ -372,6 +372,7 @@ def triggers(args: PlatformSettings) -> int:
 
 def broker(args: PlatformSettings, namespace: pulumi.Output[str]) -> BrokerArgs:
     """Return the arguments of Broker."""
+    incoming_queue = naming.incoming_queue(naming.dead_letter_queue(args.environment))
     return arguments(
         BrokerArgs,
         args.delivery,
@@ -384,6 +385,7 @@ def broker(args: PlatformSettings, namespace: pulumi.Output[str]) -> BrokerArgs:
         shares_triggers=args.capacity is not None,
         foreign_events_uri=custom_events_url(args.namespace) if args.capacity else "",
         separates_responses=bool(args.delivery.outcome_callback_uri),
+        incoming_queue=incoming_queue if stores_rejected_events(args) else "",
         keeps_refused=stores_rejected_events(args),
     )
 

@@ -440,6 +440,11 @@ def poison_queue(dead_letters: str) -> str:
     return f"{dead_letters}-poison"
 
 
+def incoming_queue(dead_letters: str) -> str:
+    """Return the queue in which the Broker's dead letters wait for the dead-letter service."""
+    return f"{dead_letters}-incoming"
+
+
 def source_bucket(environment: str) -> str:
     """Return the bucket for the source code of functions."""
     return f"knative-lambda-{environment}-fusion-modules-tmp"

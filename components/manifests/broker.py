@@ -54,7 +54,7 @@ def broker(name: str, namespace: Any, *, config: str, dead_letters: Manifest) ->
     return manifest_of("eventing.knative.dev/v1", "Broker", metadata, spec=spec)
 
 
-def trigger_binding(
+def binding(
     name: str,
     namespace: Any,
     *,
@@ -66,7 +66,7 @@ def trigger_binding(
     cluster: str,
     cluster_namespace: str,
 ) -> Manifest:
-    """Return a Binding that adds the events with these attributes to a Trigger's queue.
+    """Return a Binding that adds the events with these attributes from a Broker's exchange to a queue.
 
     A Trigger's filter can name only one type, and each Trigger runs a pod. However, eventing-rabbitmq filters
     only through the queue's binding, so the dispatcher also delivers what further bindings add. The Binding
@@ -95,7 +95,15 @@ def name_exchange(namespace: str, broker: str, broker_uid: str) -> str:
 
     No release can change it without losing the queued events of all Brokers.
     """
-    prefix = f"b.{namespace}.{broker}."
+    return _name_child(f"b.{namespace}.{broker}.", broker_uid)
+
+
+def name_dead_letter_exchange(namespace: str, broker: str, broker_uid: str) -> str:
+    """Return the name of the exchange to which a Broker's dispatchers publish what they cannot deliver."""
+    return _name_child(f"b.{namespace}.{broker}.dlx.", broker_uid)
+
+
+def _name_child(prefix: str, broker_uid: str) -> str:
     if len(prefix + broker_uid) <= _MAX_NAME:
         return prefix + broker_uid
     digest = hashlib.md5((prefix + broker_uid).encode(), usedforsecurity=False).hexdigest()

@@ -13,12 +13,14 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.dead_letters.counts import DeadLetterCounts
+from automation.dead_letters.incoming import forward_dead_letters
 from automation.dead_letters.local_folder import FolderDeadLetterStore, FolderSessions
 from automation.dead_letters.manager import DeadLetterManager, ReplayReport
 from automation.dead_letters.rabbitmq import (
     BACKGROUND_SCAN_SECONDS,
     RabbitmqDeadLetterStore,
     RabbitmqSessions,
+    RabbitmqSettings,
 )
 from automation.dead_letters.shares import DeadLetterShares
 from automation.dead_letters.stores import (
@@ -28,6 +30,7 @@ from automation.dead_letters.stores import (
     QueueSessions,
 )
 from automation.errors import DependencyUnavailable, PlatformError
+from components.naming import incoming_queue
 from service.auth.sessions import Sessions
 from service.auth.tokens import Tokens
 from service.dead_letters import rest
@@ -85,6 +88,7 @@ def create_app(settings: Settings) -> Starlette:
             run_replay_schedule(scheduler, metrics, settings.replay_seconds),
             run_overflow_replays(scheduler, letters, overflow_seconds),
             run_share_updates(counts, shares, letters),
+            _receive_queued(settings.rabbitmq, sink),
         )
         try:
             yield
@@ -113,6 +117,11 @@ def _create_stores(settings: Settings) -> tuple[DeadLetterStore, QueueSessions, 
         RabbitmqSessions(settings.rabbitmq),
         RabbitmqSessions(settings.rabbitmq, BACKGROUND_SCAN_SECONDS),
     )
+
+
+async def _receive_queued(rabbitmq: RabbitmqSettings | None, sink: DeadLetterSink) -> None:
+    if rabbitmq:
+        await forward_dead_letters(rabbitmq.server, incoming_queue(rabbitmq.queue), sink.receive_queued)
 
 
 async def _check_readiness(letters: DeadLetterStore) -> dict[str, str]:

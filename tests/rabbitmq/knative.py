@@ -13,9 +13,10 @@ from typing import Any
 
 import httpx
 
+from components.naming import incoming_queue
 from kn_common.ports import reserve_port
 from local.emulator.eventing.retries import parse_duration
-from tests.rabbitmq.conftest import Rabbit
+from tests.rabbitmq.conftest import ARGS, Rabbit
 
 PROGRAMS = "EVENTING_RABBITMQ"
 """Names the folder with `ingress` and `dispatcher`, of that project's cmd/."""
@@ -55,6 +56,9 @@ class Broker:
         self._timeout = f"{parse_duration(delivery['timeout'])}s"
         self._exchange(_DEAD_LETTERS)
         self._queue(_DEAD_LETTERS, _DEAD_LETTERS, {})
+        binding = {"routing_key": "", "arguments": {"x-match": "all"}}
+        incoming = incoming_queue(ARGS.dead_letter_queue)
+        self._rabbit.call("POST", f"bindings/{self._vhost}/e/{_DEAD_LETTERS}/q/{incoming}", binding)
         reader = {"QUEUE_NAME": _DEAD_LETTERS, "SUBSCRIBER": dead_letters, "DLX": "true"}
         self._run("dispatcher", _DEAD_LETTERS, **reader, **self._delivery)
 

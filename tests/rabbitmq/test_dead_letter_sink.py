@@ -1,5 +1,6 @@
 """Tests the dead-letter sink process over TLS with a real RabbitMQ."""
 
+import base64
 import json
 import os
 import re
@@ -11,6 +12,7 @@ import pytest
 from components.manifests import rabbitmq_topology
 from components.manifests.dead_letters import COMPUTE
 from components.manifests.function import START_EVENT
+from components.naming import incoming_queue
 from tests.rabbitmq.conftest import ARGS, PASSWORD
 from tests.rabbitmq.sinks import LETTER, PLATFORM_LETTER, Forked, spawn
 from tests.waiting import eventually
@@ -23,8 +25,7 @@ def waiting(rabbit, vhost):
     """Returns the queued dead letters without consuming them."""
 
     def peek():
-        query = {"count": 100, "ackmode": "ack_requeue_true", "encoding": "base64"}
-        messages = rabbit.call("POST", f"queues/{vhost}/{QUEUE}/get", query)
+        messages = rabbit.peek_dead_letters(vhost, "base64")
         for message in messages:
             message["properties"]["headers"].pop("x-delivery-count", None)  # RabbitMQ 3 adds it at once
         return messages
@@ -149,6 +150,67 @@ def test_outcome_that_cannot_be_published_is_the_reply(start, waiting):
 
     assert (response.status_code, response.headers["ce-type"]) == (202, "io.knative.lambda.response.error")
     assert len(waiting()) == 1
+
+
+def send_through_broker(rabbit, vhost, headers, body="{}"):
+    """Queue a dead letter, as a Trigger's dispatcher and the platform's Binding do."""
+    properties = {"headers": headers, "delivery_mode": 2}
+    message = {
+        "routing_key": incoming_queue(QUEUE),
+        "properties": properties,
+        "payload": body,
+        "payload_encoding": "string",
+    }
+    assert rabbit.call("POST", f"exchanges/{vhost}/amq.default/publish", message)["routed"]
+
+
+BROKER_LETTER = {
+    "specversion": "1.0",
+    "id": "é-1",
+    "source": "network.notifi.acme",
+    "type": START_EVENT,
+    "subject": "pay",
+    "time": "0001-01-01T00:00:00Z",
+    "content-type": "application/json",
+    "knativeerrorcode": 503,
+    "knativeerrordest": "http://lambda-acme-pay",
+}
+
+
+def test_dead_letter_of_the_broker_waits_for_the_service(rabbit, vhost, start, waiting, depth):
+    send_through_broker(rabbit, vhost, BROKER_LETTER, '{"a": 1}')
+    eventually(lambda: depth(incoming_queue(QUEUE)) == 1)
+
+    start()
+
+    (dead_letter,) = eventually(waiting)
+    headers = dead_letter["properties"]["headers"]
+    assert base64.b64decode(dead_letter["payload"]) == b'{"a": 1}'
+    assert (headers["ce-id"], headers["ce-knativeerrorcode"], "ce-time" in headers) == ("é-1", "503", False)
+    eventually(lambda: (depth(incoming_queue(QUEUE)), depth(ARGS.events_queue)) == (0, 1))  # its outcome
+
+
+def test_invalid_dead_letter_of_the_broker_is_kept_and_blocks_no_other(rabbit, vhost, start, waiting):
+    start()
+    send_through_broker(rabbit, vhost, {"id": "no event"})
+    eventually(waiting)
+    cut(rabbit, vhost)
+
+    send_through_broker(rabbit, vhost, BROKER_LETTER)
+
+    invalid, *valid = eventually(waiting, until=lambda letters: len(letters) > 1)
+    assert invalid["properties"]["headers"]["id"] == "no event"
+    assert valid[-1]["properties"]["headers"]["ce-id"] == "é-1"
+
+
+def test_dispatchers_copy_is_stored_only_until_the_queue_proves_to_be_bound(rabbit, vhost, start, waiting):
+    sink, posted = start(), LETTER | {"user-agent": "Go-http-client/1.1"}
+    assert (sink.post(posted).status_code, len(waiting())) == (202, 1)
+    send_through_broker(rabbit, vhost, BROKER_LETTER)
+    eventually(lambda: len(waiting()) == 2)
+
+    assert (sink.post(posted).status_code, len(waiting())) == (202, 2)
+    assert (sink.post(LETTER).status_code, len(waiting())) == (202, 3)
 
 
 def test_waits_for_queue_capacity(rabbit, vhost, start, small_queue):

@@ -15,6 +15,7 @@ import pytest_asyncio
 
 from components.manifests.dead_letters import rejected_events_trigger
 from components.manifests.trigger import sink, trigger
+from components.naming import incoming_queue
 from local.client import SERVICES, TRIGGERS, Client, selector
 from local.deploy import NOTIFI_TYPE_PREFIX, TENANT
 from local.processes import Session
@@ -212,6 +213,22 @@ async def test_failures_are_dead_lettered_and_rejections_dropped(broker, witness
     assert [entry.status for entry in witness.delivered] == [404, 404]
     assert refuser.asked == 1
     assert [(entry["type"], entry["error_code"]) for entry in listed] == [(START, "404")]
+
+
+async def test_dead_letters_outlast_an_outage_of_their_service(broker, witness, start, nobody, depth):
+    broker.deliver(
+        {"retry": 1, "backoffPolicy": "linear", "backoffDelay": "PT0.1S", "timeout": "PT30S"}, nobody
+    )
+    broker.subscribe(trigger_for_type("away", START), witness.url)
+    for _ in range(20):
+        await send(broker, "build.start")
+    await eventually_async(
+        lambda: depth(incoming_queue(ARGS.dead_letter_queue)), until=lambda count: count == 20
+    )
+
+    letters = start()
+
+    await eventually_async(lambda: len(letters.api_request("GET", DEAD_LETTERS_PATH).json()["letters"]) == 20)
 
 
 @pytest.fixture

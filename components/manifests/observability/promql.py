@@ -152,8 +152,8 @@ class Scope:
 
     @property
     def _broker_dead_letter_queue(self) -> str:
-        """The Broker's dead-letter queue, which drops events that no handler accepts within a minute."""
-        return re.escape(f"b.{self.namespace}."[:31]) + ".+"
+        """The queues in which the Broker's dead letters wait for the dead-letter service."""
+        return re.escape(f"b.{self.namespace}."[:31]) + f".+|lambda-dlq-queue-{self.environment}-incoming"
 
 
 def selector(metric: str, *matchers: str) -> str:

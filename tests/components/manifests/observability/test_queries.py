@@ -70,6 +70,7 @@ def test_queue_patterns_match_only_own_queues(own):
     triggers = {f"{scope.namespace}.{name}.{uid}" for name in names}
     declared = set(at([*made.of_kind("Queue").values()], "*", "spec", "name"))
     letters = {name for name in declared if name.startswith("lambda-dlq")}
+    undelivered |= {"lambda-dlq-queue-dev-incoming"}
     of_others = {"knative-lambda-stg.x.1", "knative-lambda-devil.x.1", "other"}
     every = undelivered | triggers | declared | of_others
 
