@@ -113,7 +113,7 @@ class LateSchedules:
     async def _send(self, missed: MissedSchedule, due_at: int) -> None:
         function, name = missed.function, missed.schedule.name
         schedule = _find_schedule(await self.get_state(function), name)
-        if not schedule or await self.readers.call(self._was_skipped_on_purpose, missed, due_at):
+        if not schedule or await self.readers.call(self._is_skipped_on_purpose, missed):
             return
         event_id = derive_event_id(str(function), name, str(due_at), TASK)
         time = datetime.datetime.fromtimestamp(due_at, datetime.UTC)
@@ -125,10 +125,10 @@ class LateSchedules:
         if not cron.parse(schedule.cron, schedule.time_zone).matches(missed.due_at):
             self.monitor.record(function, name)
 
-    def _was_skipped_on_purpose(self, missed: MissedSchedule, due_at: int) -> bool:
-        """Return whether the function may have been paused then, or someone has suspended the CronJob."""
+    def _is_skipped_on_purpose(self, missed: MissedSchedule) -> bool:
+        """Return whether the function or its CronJob is suspended. The monitor ignores a pause's times."""
         function = missed.function
-        if self.tenants.is_suspended(function) or self.tenants.get(function.owner).changed_at > due_at:
+        if self.tenants.is_suspended(function):
             return True
         return any(
             step.name.endswith(f"cronjob-{missed.schedule.name}") and difference.path == "spec.suspend"

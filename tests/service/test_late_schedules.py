@@ -8,6 +8,7 @@ import pytest
 
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, Schedule
+from automation.quotas.tenant_records import TenantRecord
 from components.manifests.schedule import EVENT_ATTRIBUTES, EVENT_DATA
 from kn_common.system import System
 from tests.service.clients import Client
@@ -86,6 +87,15 @@ async def test_suspended_cron_job_is_not_sent_late(scheduled):
     scheduled.world.cluster.the("CronJob")["spec"]["suspend"] = True
 
     assert [await scheduled.advance(time) for time in ("02-02 01:40", "02-02 02:00")] == [0, 0]
+
+
+async def test_pause_of_another_function_does_not_keep_a_time_from_being_sent(scheduled):
+    await scheduled.advance("02-01 12:00")
+    (function,) = scheduled.world.parts.function_list.recent_outlines()
+    paused = TenantRecord(paused=[f"{function.owner}/other"], changed_at=at("02-02 01:39").timestamp())
+    scheduled.world.parts.tenants.update(function.owner, lambda _: paused)
+
+    assert await scheduled.advance("02-02 01:40") == 1
 
 
 async def test_time_that_the_clocks_skip_runs_once_and_is_no_fault(scheduled):
