@@ -20,8 +20,8 @@ _MAX_SHOWN: Final = 5
 
 
 def check_objects(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
-    """Report objects that are missing or not ready. Nothing is reported before a release's first `up`."""
-    live = LiveObjects(cluster)
+    """Report objects that are missing or not ready. Before a release's first `up`, none counts as missing."""
+    live, other_release = LiveObjects(cluster), ""
     missing, not_ready = list[str](), list[tuple[str, str]]()
     for manifest in manifests:
         if (
@@ -35,10 +35,7 @@ def check_objects(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[F
                 yield Finding(_SUBJECT, State.OK, "not deployed yet; the first update creates it")
                 return
             if (release := _read_release(live_object)) and release != _read_release(manifest):
-                yield Finding(
-                    _SUBJECT, State.NOTE, f"it runs {release}; the next update replaces that release"
-                )
-                return
+                other_release = release
         if live_object is None:
             missing.append(f"{name} is missing")
         elif "deletionTimestamp" in live_object["metadata"]:
@@ -48,9 +45,12 @@ def check_objects(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[F
         elif reason := _not_ready_reason(live_object):
             command = f"kubectl -n {metadata.get('namespace', 'default')} describe {name}"
             not_ready.append((f"{name} is not ready: {reason}", command))
-    problems = [*missing, *(text for text, _ in not_ready)]
-    if not problems:
+    if other_release:
+        missing.clear()
+        yield Finding(_SUBJECT, State.NOTE, f"it runs {other_release}; the next update replaces that release")
+    elif not (missing or not_ready):
         yield Finding(_SUBJECT, State.OK, f"all {len(manifests)} objects exist and are ready")
+    if not (problems := [*missing, *(text for text, _ in not_ready)]):
         return
     more = f"; and {len(problems) - _MAX_SHOWN} more" if len(problems) > _MAX_SHOWN else ""
     remedy = "python -m engine up --refresh" if missing else not_ready[0][1]

@@ -194,6 +194,12 @@ BOTH, REFRESH = [EVENTS, SERVICE], "python -m engine up --refresh"
         [EVENTS, release("0.7.0")],
         "note: it runs 0.6.0…",
     ),
+    (
+        check_objects,
+        cluster(RABBITMQ, deployments=[release("0.6.0")], rabbitmqclusters=[rabbitmq("False")]),
+        [EVENTS, release("0.7.0")],
+        "note: it runs 0.6.0…missing: RabbitmqCluster events is not ready: no endpoints…",
+    ),
     (check_objects, installed(), BOTH, f"missing: RabbitmqCluster events is missing → {REFRESH}…"),
     (check_objects, installed(TERMINATING), BOTH, f"missing: …deleted → {REFRESH}…"),
     (
