@@ -1,4 +1,4 @@
-"""Runs a thousand tenants with the sizes of `prd`, through an outage of the backend."""
+"""Runs a thousand tenants with the sizes of `prd`, through two outages of the backend."""
 
 import asyncio
 import json
@@ -10,7 +10,7 @@ from typing import Final
 
 from automation.background.log_collector import FLUSH_SECONDS
 from benchmarks.measure import Measured, percentiles
-from benchmarks.parsers.backend import Block
+from benchmarks.parsers.backend import LARGE_BYTES, Block
 from benchmarks.parsers.costs import measure_cpu_ms, measure_idle_cores
 from benchmarks.parsers.environment import (
     BACKEND,
@@ -36,6 +36,9 @@ _OUTAGE_SECONDS: Final = 600
 _RECOVERY_SECONDS: Final = 1800
 _CLEANUP_SECONDS: Final = 480
 """Longer than the consumer keeps an unused queue."""
+_REJECTIONS_IN_A_ROW: Final = 5
+"""Fewer can also mean that the machine is overloaded."""
+_MAX_LARGE_BLOCKS: Final = 200
 _OUR_ROLES: Final = (CONTROL_PLANE, BACKGROUND, CONSUMER, DEAD_LETTERS, RABBITMQ, BACKEND)
 _LIMITS_MIB: Final = {
     **dict.fromkeys((CONTROL_PLANE, BACKGROUND), CAPACITIES["prd"].service.memory_limits),
@@ -55,6 +58,8 @@ async def measure(rabbit: Rabbit, folder: Path, block_seconds: float, soak_secon
         stream = await soak(fleet, max(soak_seconds, _CLEANUP_SECONDS))
         remaining_queues = await asyncio.to_thread(_count_backlog_queues, fleet, TENANT_OUTCOMES)
         stream["queues"] = await asyncio.to_thread(_count_backlog_queues, fleet)
+        rejected_blocks = fleet.backend.count_rejected()
+        full_room = await _measure_full_room(fleet)
         blocks, peaks = fleet.backend.blocks.values(), _read_peak_mib(fleet.list_processes())
     return {
         "block_seconds_at_1000": block_seconds,
@@ -63,10 +68,11 @@ async def measure(rabbit: Rabbit, folder: Path, block_seconds: float, soak_secon
         "cpu_at_1000_to_100": round(large["total_cpu_ms"] / small["total_cpu_ms"], 2),
         "outage_at_1000": outage,
         "stream_at_1000": stream,
+        "full_room_at_1000": full_room,
         "remaining_outcome_queues_at_1000": remaining_queues,
         "results_at_1000": sum(len(block.latencies) for block in blocks),
         "lost_results_at_1000": sum(len(block.missing | block.errors.keys()) for block in blocks),
-        "rejected_blocks_at_1000": fleet.backend.count_rejected(),
+        "rejected_blocks_at_1000": rejected_blocks,
         "peak_memory_mib": peaks,
         "peak_memory_to_limit": round(max(peaks[role] / limit for role, limit in _LIMITS_MIB.items()), 2),
     }
@@ -119,6 +125,26 @@ async def _measure_outage(fleet: Environment) -> Measured:
         "delayed_results": sum(len(block.tenants) for block in delayed),
         "recovery_seconds": round(time.monotonic() - ended_at),
         "peak_queues": max(queue_counts),
+    }
+
+
+async def _measure_full_room(fleet: Environment) -> Measured:
+    """Refuse large results until senders get 429, and then wait for all of them."""
+    backend, blocks = fleet.backend, list[Block]()
+    print("failing all callbacks until the room for outcomes is full", flush=True)
+    backend.refused_tenants = frozenset(TENANTS)
+    while not blocks or any(block.tenants for block in blocks[-_REJECTIONS_IN_A_ROW:]):
+        assert len(blocks) < _MAX_LARGE_BLOCKS, "the platform accepts more than it has room for"
+        blocks += await backend.stream(fleet.client, backend.block_seconds, LARGE_BYTES)
+        print(
+            json.dumps({"blocks": len(blocks), "peak_mib": _read_peak_mib(fleet.list_processes())}),
+            flush=True,
+        )
+    backend.refused_tenants, ended_at = (), time.monotonic()
+    await backend.wait_for_outcomes(blocks, _RECOVERY_SECONDS)
+    return {
+        "delayed_results": sum(len(block.tenants) for block in blocks),
+        "recovery_seconds": round(time.monotonic() - ended_at),
     }
 
 

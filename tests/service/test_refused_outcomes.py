@@ -10,6 +10,7 @@ from automation.events.outcome_events import SUCCESS
 from automation.functions.waiting_outcomes import WaitingOutcomes
 from automation.invocations.subscribers import Subscription
 from automation.outbox.sinks import EventNotAccepted, EventRejected
+from automation.quotas.tenant_records import State, TenantRecord
 from components.event_paths import CALLBACK_RECEIVER_HEADER
 from tests.automation.fakes import Broker
 from tests.automation.tables import cases
@@ -82,6 +83,16 @@ async def test_failed_callback_waits_in_the_bucket_for_any_replica(error, world,
     (sent,) = backend.sent
     assert (json.loads(sent["data"])["function"], "webhook-id" in sent) == ("p1", True)
     assert list(world.objects.keys("waiting-outcomes/")) == []
+
+
+async def test_waiting_outcome_arrives_although_its_tenant_is_suspended(world, backend):
+    await deliver(world)
+    world.parts.tenants.update("tp1", lambda _: TenantRecord(state=State.SUSPENDED))
+
+    backend.error = None
+    await world.automation.stored_callbacks.run_once()
+
+    assert (len(backend.sent), list_stored(world)) == (1, [])
 
 
 async def test_consumer_is_told_which_callback_to_retry(make, backend):
