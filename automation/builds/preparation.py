@@ -26,7 +26,6 @@ from automation.source import (
     handler_selection,
     handler_signatures,
     languages,
-    legacy_events,
     monorepos,
     protocols,
     proxy_builds,
@@ -87,7 +86,7 @@ def prepare(
         detected, folder = selection.handler, monorepos.function_folder(all_files)
         code = monorepos.files_under(all_files, folder)
         _reject_empty_handler(code, detected, source)
-        notes, reads_envelope, is_aws_lambda, reads_format_1 = [], False, False, False
+        notes, is_aws_lambda, reads_format_1 = [], False, False
         proxy, default, unpinned, is_runtime_default, local_note = None, "", "", False, ""
         if detected.language is languages.DOCKERFILE:
             proxy, proxy_files = _prepare_proxy(code, detected.named, settings, wrappers)
@@ -107,7 +106,6 @@ def prepare(
             context = build_context.assemble(all_files, runtime, detected, limits, folder)
             cleanup.callback(context.archive.close)
             handler_signatures.validate_signature(code, detected.entry, context.handler)
-            reads_envelope = legacy_events.reads_envelope(code, detected.entry, context.handler)
             is_aws_lambda = aws_lambda_code.is_aws_lambda_code(code, detected.entry, context.handler)
             reads_format_1 = aws_lambda_code.reads_payload_format_1(code, detected.entry, context.handler)
             # The resolved runtime is recorded for retries, and shown in the reply.
@@ -147,7 +145,6 @@ def prepare(
         unpinned_manifest=unpinned,
         proxy=proxy,
         notes=tuple(notes),
-        reads_envelope=reads_envelope,
         is_aws_lambda=is_aws_lambda,
         needs_aws_variables=is_aws_lambda and detected.language is not languages.GO,
         reads_payload_format_1=reads_format_1,
@@ -248,7 +245,8 @@ def _detect(files: Code, request: CodeRequest, settings: AutomationSettings) -> 
     language, handler, folder = request.event.language, request.handler, monorepos.function_folder(files)
     if handler:
         files, handler = apply_command(files, handler)
-    code, kept = monorepos.files_under(files, folder), request.kept
+    is_promotion = isinstance(request.event, FunctionDeploy) and request.event.promoted_from is not None
+    code, kept = monorepos.files_under(files, folder), request.repeated or request.kept
     if handler is None:
         handler = languages.infer_configured_handler(code, language, request.running)
     try:
@@ -258,6 +256,7 @@ def _detect(files: Code, request: CodeRequest, settings: AutomationSettings) -> 
             handler,
             running=request.running if handler else kept.handler if kept else "",
             version=kept.detection_version if kept else DETECTION_VERSION,
+            is_stored=is_promotion or request.repeated is not None,
         )
     except UnknownLanguage as error:
         if not (folder or handler or files.start_command or isinstance(error, AmbiguousEntryPoint)):

@@ -342,9 +342,6 @@ EMPTY_CONFIGURATION: Final = Configuration()
 NEW_FUNCTION_CONFIGURATION: Final = Configuration(env=((HANDLER_EVENT, "data"),))
 """The initial configuration of new functions."""
 
-MIXED_EVENT_CONFIGURATION: Final = Configuration(env=((HANDLER_EVENT, "mixed"),))
-"""The initial configuration for code that reads event attributes from the handler's first argument."""
-
 PAYLOAD_FORMAT_1: Final = (PAYLOAD_FORMAT, "1.0")
 """The initial variable of code that was written for API Gateway's REST APIs."""
 

@@ -44,7 +44,9 @@ def describe_secret(secret: str, key: str, own_secret: str) -> str:
     return f"the secret {key}" if secret == own_secret else f"key {key} of Secret {secret}"
 
 
-def describe_settings(configuration: ConfigurationJson, own_secret: str = "") -> Iterator[tuple[str, str]]:
+def describe_settings(
+    configuration: ConfigurationJson, own_secret: str = "", *, is_deployed: bool = False
+) -> Iterator[tuple[str, str]]:
     """Yield a label and a value for each explicit setting. Others use the environment's default."""
     min_scale, max_scale = configuration.get("min_scale"), configuration.get("max_scale")
     if min_scale is not None or max_scale is not None:
@@ -78,8 +80,10 @@ def describe_settings(configuration: ConfigurationJson, own_secret: str = "") ->
         yield "Public", describe_authentication(configuration["public"])
     for entry in configuration.get("schedules", ()):
         yield f"Schedule {entry['name']}", f"{entry['schedule']} ({entry['time_zone'] or 'UTC'})"
-    for name, text in configuration.get("env", {}).items():
-        if name != "HANDLER_EVENT":
+    # A function that was stored without the variable gets `mixed`. Only that format needs a mention.
+    implied = {"HANDLER_EVENT": "mixed"} if is_deployed else {}
+    for name, text in {**implied, **configuration.get("env", {})}.items():
+        if (name, text) != ("HANDLER_EVENT", "data"):
             yield name, str(text)
     for entry in configuration.get("secrets", ()):
         yield entry["name"], f"from {describe_secret(entry['secret'], entry['key'], own_secret)}"

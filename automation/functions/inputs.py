@@ -99,8 +99,6 @@ class PreparedBuild:
     """Notes on the code, for the reply."""
     unpinned_manifest: str = ""
     """For an upgrade, the file that lists packages without pinning their versions, if any."""
-    reads_envelope: bool = False
-    """Whether the handler reads the event's attributes from its first argument."""
     is_aws_lambda: bool = False
     """Whether the handler was recognisably written for AWS Lambda."""
     needs_aws_variables: bool = False

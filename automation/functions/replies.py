@@ -8,12 +8,7 @@ from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from automation.api_types.plans import ConfigurationChangeJson, PlanJson
-from automation.events.configuration import (
-    HANDLER_EVENT,
-    MIXED_EVENT_CONFIGURATION,
-    PAYLOAD_FORMAT_1,
-    Configuration,
-)
+from automation.events.configuration import PAYLOAD_FORMAT_1, Configuration
 from automation.events.model import EventMeta, FunctionId, Notice, Reply
 from automation.functions import texts
 from automation.functions.commands import Command, SendReply
@@ -173,11 +168,6 @@ def with_notes(reply: Reply, build: PreparedBuild, configuration: Configuration,
     if is_new and build.reads_payload_format_1 and PAYLOAD_FORMAT_1 in configuration.env:
         variable = " is set to ".join(PAYLOAD_FORMAT_1)
         notes.append(f"the handler reads API Gateway's payload format 1.0, so {variable}")
-    if is_new and build.reads_envelope and MIXED_EVENT_CONFIGURATION.env[0] in configuration.env:
-        notes.append(
-            f"the handler reads event attributes, so {HANDLER_EVENT} is set to "
-            f"{MIXED_EVENT_CONFIGURATION.env[0][1]}"
-        )
     return replace(
         reply,
         message="; ".join((reply.message, *notes)),

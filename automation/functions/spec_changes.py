@@ -6,7 +6,7 @@ from typing import Any, Final
 from automation.errors import InvalidEvent
 from automation.events import cron
 from automation.events.configuration import (
-    MIXED_EVENT_CONFIGURATION,
+    HANDLER_EVENT,
     NEW_FUNCTION_CONFIGURATION,
     PAYLOAD_FORMAT_1,
     WITH_AWS_VARIABLES,
@@ -15,7 +15,7 @@ from automation.events.function_spec import sizes
 from automation.events.function_spec.aliases import to_documented_name
 from automation.events.model import BuildStart, FunctionDeploy
 from automation.functions import setting_layers
-from automation.functions.inputs import EventInput, PreparedBuild
+from automation.functions.inputs import EventInput, PreparedBuild, Promotion
 from automation.functions.spec import Spec
 from automation.functions.state import Build, Deployment, FunctionState
 from automation.source import protocols
@@ -58,15 +58,18 @@ def base_spec(state: FunctionState, request: EventInput) -> Spec:
     """Return the spec that an event builds on."""
     base = select_base(state, request)
     if base is None:
-        return _initial_spec(request.build)
+        return _initial_spec(request.build, request.promotion)
     return base.current_spec if isinstance(base, Deployment) else base.spec
 
 
-def _initial_spec(build: PreparedBuild | None) -> Spec:
+def _initial_spec(build: PreparedBuild | None, promotion: Promotion | None) -> Spec:
     """Return a new function's defaults, which depend on its code."""
     if build is None:
         return _NEW_FUNCTION_SPEC
-    configuration = MIXED_EVENT_CONFIGURATION if build.reads_envelope else NEW_FUNCTION_CONFIGURATION
+    configuration = NEW_FUNCTION_CONFIGURATION
+    if promotion:  # The code gets its events as in the stage where it was tested.
+        event_format = dict(promotion.deployment.spec.configuration.env).get(HANDLER_EVENT, "mixed")
+        configuration = replace(configuration, env=((HANDLER_EVENT, event_format),))
     if build.reads_payload_format_1:
         configuration = replace(configuration, env=(*configuration.env, PAYLOAD_FORMAT_1))
     if build.needs_aws_variables:

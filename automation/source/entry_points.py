@@ -34,14 +34,16 @@ class AmbiguousEntryPoint(UnknownLanguage):
 def ambiguity_error(choices: Sequence[tuple[str, str]]) -> AmbiguousEntryPoint:
     """Return the error for entry points, each with a description and the handler setting that selects it."""
     listed = "; ".join(f"for {text}, set `handler: {name}`" for text, name in choices[:_MAX_LISTED])
+    problem = (
+        f"has {len(choices)} possible entry points" if choices[1:] else "has no function named `handler`"
+    )
     return AmbiguousEntryPoint(
-        f"the project has {len(choices)} possible entry points; choose one with --handler, or under "
-        f"spec.runtime in function.yaml: {listed}"
+        f"the project {problem}; choose one with --handler, or under spec.runtime in function.yaml: {listed}"
     )
 
 
 class Likelihood(enum.IntEnum):
-    """How likely a file is to contain an event handler."""
+    """How likely a function is an event handler, and not part of a web application. For `web_detection`."""
 
     NONE = 0
     UNLIKELY = 1

@@ -9,16 +9,31 @@ from typing import Final
 
 from automation.source import handler_files
 from automation.source.code import Code
-from automation.source.handler_files import (
-    DEFAULT_HANDLER,
-    GO_NAMES,
-)
+from automation.source.go_files import PACKAGE_CLAUSE, is_built
+from automation.source.handler_files import DEFAULT_HANDLER, GO_NAMES, GO_STRINGS_AND_COMMENTS
 
 _GO_APP: Final = r"""^func[ \t]+{0}\((?:\w+[ \t]+http\.ResponseWriter\b
         | \)[ \t]*\*?(?:http|mux|chi|gin|echo)\.[A-Z]\w*[ \t]*\{{)
     | ^var[ \t]+{0}[ \t]*(?:=[ \t]*)?\*?(?:http|mux|chi|gin|echo)\.
         (?:Handler|ServeMux|New|Default\(|Router|Engine|FileServer)"""
 """Matches a name that is an http.Handler, has its parameters, or returns one."""
+_DECLARATION: Final = re.compile(
+    rf"^(?:func|var(?=[ \t]+(?:[A-Z]|handler\b)))[ \t]+(main|{'|'.join(GO_NAMES)})\b", re.MULTILINE
+)
+
+
+def list_functions(code: Code, entry: str) -> list[tuple[str, str]]:
+    """Return the file and the name of each function in a file's package that the wrapper could call."""
+    files, is_main = {}, False
+    for path, content in code.scan(go_package_files(code, entry)):
+        text = content.decode("utf-8-sig", "replace")
+        if _DECLARATION.search(text) and is_built(text):
+            source = GO_STRINGS_AND_COMMENTS.sub("", text)
+            is_main |= (package := PACKAGE_CLAUSE.search(source)) is not None and package[1] == "main"
+            files |= dict.fromkeys(_DECLARATION.findall(source), path)
+    if is_main and "main" in files:  # It is a program.
+        return []
+    return [(files[name], name) for name in GO_NAMES if name in files and (is_main or name[0].isupper())]
 
 
 def has_go_event_handler(code: Code, entry: str) -> bool:

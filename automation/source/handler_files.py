@@ -1,23 +1,4 @@
-"""Finds the file with a project's handler, by conventional names or from the code. Pure.
-
-`handler_selection` weighs the result against what each file defines. The search order is:
-
-  1. The handler in `spec.runtime.handler`, from this or an earlier event: `shop.app.orders`,
-     `dist/index.handler`, `orders.Handle`.
-  2. `parser.py`, `parser.js` or `parser.go`.
-  3. The `main` file of package.json, unless only a conventional top-level file has a `handler`.
-  4. A conventional top-level file (`main`, `handler`, `index`; the first with a `handler` if there
-     are several), the only top-level source file, or the only one with a `handler` function.
-  5. The same files in a Python package that pyproject.toml names, in the only package under `src/`,
-     in `src/` itself, or in a top-level package whose handler imports from it
-     (`from orders.prices import price`).
-  6. The only Go module, with or without a go.work, that has a handler function.
-
-Tests, type declarations and tool configurations are ignored while there are other files. So is TypeScript
-under `src/` if a script compiles it to the `main` file of package.json. A configured handler applies to later
-builds, until a full specification omits it. A file that certainly has no handler, or whose handler takes
-arguments that no wrapper passes, is rejected before the build, unless the project is a web application.
-"""
+"""Finds source files by their names, and searches them for functions. The module has no side effects."""
 
 import re
 from collections.abc import Callable, Collection, Mapping
@@ -188,7 +169,7 @@ def lacks_function(code: Code, entry: str, function: str) -> bool:
 
     Never true for Go, where a package has many files.
     """
-    if function in (DEFAULT_HANDLER, MAIN) or entry.endswith(".go") or entry not in code:
+    if function in (DEFAULT_HANDLER, MAIN, "default") or entry.endswith(".go") or entry not in code:
         return False
     if code.members[entry].size > CHUNK_BYTES:
         return False

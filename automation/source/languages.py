@@ -131,7 +131,7 @@ class DetectedHandler:
     named: str = ""
     """The handler that the user configured. Empty if it was detected."""
     function: str = ""
-    """The detected function, if the wrapper would fall back to another one."""
+    """The function that `handler_selection` has chosen. Empty means `handler`."""
     web: Application | None = None
     """The web application that is the handler. None if the handler is a function."""
     reason: str = ""
@@ -149,6 +149,8 @@ class DetectedHandler:
         if self.web and self.web.is_object:
             module = handler_files.wrapper_handler_name(paths, self.entry).rpartition(".")[0]
             return f"{module}:{self.application}"
+        if self.language is GO and self.function and not self.web:
+            return f"{self.entry.removesuffix('.go')}.{self.function}"
         name = handler_files.dotted_handler(self.named) or (
             "" if self.language is GO else self.application or self.function
         )
@@ -169,7 +171,8 @@ def detect(
     languages match, the one whose entry file is named `parser` wins, then one with a top-level entry file. A
     Dockerfile is used if a protocol is set, or if no language is specified and there is no handler.
     `web_detection` decides between a handler, the start command and a web application.
-    `match` replaces the search for the handler's file. Raises UnknownLanguage.
+    An event handler that is found by these names is provisional: `handler_selection` decides, and passes its
+    choice as `match`. Raises UnknownLanguage.
     """
     if language is not None and language not in LANGUAGES:
         raise UnknownLanguage(f"language {language!r} is not supported; allowed: {', '.join(LANGUAGES)}")

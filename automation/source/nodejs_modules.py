@@ -77,22 +77,38 @@ class Script:
         names = value.parameters if name in ("default", "handler") else ()
         return len(names) == 2 and names[0] in _REQUEST and names[1].startswith("res")
 
+    @property
+    def has_hidden_exports(self) -> bool:
+        """Whether it may export functions that its text does not show."""
+        outline, default = self._outline, self.exports.get("default")
+        is_computed = default is not None and default.parameters is None
+        return is_computed or outline.has_unknown_exports or outline.has_spread_exports or outline.has_errors
+
+    def list_event_functions(self) -> dict[str, bool]:
+        """Return the exports that the wrapper could call, in its order, and whether each is imported."""
+        found, seen = {}, set[str]()
+        for name in sorted(self.exports.keys() & HANDLER_NAMES, key=HANDLER_NAMES.index):
+            value, is_handler = self.exports[name], name.lower().endswith("handler")
+            is_application = value.parameters is None and self.is_application(name)
+            # The third parameter may be AWS Lambda's callback.
+            if (
+                value.required <= 3
+                and not is_application
+                and (is_handler or (value.variable or name) not in seen)
+            ):
+                found[name] = value.is_imported and not is_handler
+            seen |= {name, value.variable}
+        return found
+
     def event_handler(self) -> EventHandler:
-        """Return the most likely event handler."""
+        """Return the export that is most likely an event handler, and not part of a web application."""
         if self._code.members[self.path].size > CHUNK_BYTES:
             return EventHandler(self.path, "handler", Likelihood.CERTAIN)
-        handlers = self.list_handlers()
+        names = (name for name in HANDLER_NAMES if name in self.exports)
+        handlers = [EventHandler(self.path, name, self._likelihood(name)) for name in names]
         if self._outline.has_unknown_exports:
             handlers.append(EventHandler(self.path, "handler", Likelihood.POSSIBLE))
         return max(handlers, key=lambda handler: handler.likelihood, default=EventHandler(self.path))
-
-    def list_handlers(self) -> list[EventHandler]:
-        """Return the exports that the wrapper looks for, in its order."""
-        return [
-            EventHandler(self.path, name, self._likelihood(name))
-            for name in HANDLER_NAMES
-            if name in self.exports
-        ]
 
     def _likelihood(self, name: str) -> Likelihood:
         value = self.exports[name]

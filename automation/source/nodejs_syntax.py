@@ -39,7 +39,6 @@ _NAMES: Final = frozenset(
     )
 )
 _EXPORTS: Final = ("exports", "module.exports")
-_UNSPECIFIC_TYPES: Final = ("", "any", "unknown", "object")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -52,8 +51,8 @@ class Value:
     """The parameter names of a function. A pattern's name is empty. None for other values."""
     required: int = 0
     """The number of parameters that precede the first default or rest parameter."""
-    is_first_typed: bool = False
-    """Whether the first parameter has a specific TypeScript type."""
+    is_imported: bool = False
+    """Whether it is a variable that the file does not define."""
     callee: str = ""
     """The dotted name that is called or instantiated. `require("express")()` gives `express`."""
     arguments: frozenset[str] = frozenset()
@@ -85,9 +84,7 @@ class Outline:
     used_variables: set[str] = field(default_factory=set)
     """The identifiers that occur more than once."""
     members: set[str] = field(default_factory=set)
-    """The dotted names that it reads, except where it supplies a default with `??` or `||`."""
-    assigned: set[str] = field(default_factory=set)
-    """The variables that are assigned to or declared."""
+    """The dotted names that it reads."""
 
 
 @functools.lru_cache(maxsize=4)
@@ -169,8 +166,6 @@ class _Reader:
         self._source, self._outline = source, Outline()
         self._definitions: dict[str, Node] = {}
         self._exports: dict[str, Node | None] = {}
-        self._defaulted: set[int] = set()
-        """IDs of the left operands of `??` and `||`."""
         self._explained: set[int] = set()
         """IDs of the `exports` expressions whose use is understood."""
         self._condition_end = self._statement_end = self._guard_end = 0
@@ -179,7 +174,6 @@ class _Reader:
     def read(self, trees: list["Node"]) -> Outline:
         visitors = {
             "assignment_expression": self._visit_assignment,
-            "binary_expression": self._visit_binary,
             "call_expression": self._visit_call,
             "export_statement": self._visit_export,
             "function_declaration": self._visit_function,
@@ -245,8 +239,7 @@ class _Reader:
 
     def _visit_member(self, node: "Node") -> None:
         name = self._dotted_name(node)
-        if node.id not in self._defaulted:
-            self._outline.members.add(name)
+        self._outline.members.add(name)
         if name == "process.env" and node.start_byte < self._condition_end:
             self._guard_end = max(self._guard_end, self._statement_end)
         owner, _, member = name.rpartition(".")
@@ -254,11 +247,6 @@ class _Reader:
             self._explained.add(exports.id)
         elif name == "module.exports" and node.id not in self._explained:
             self._outline.has_unknown_exports = True
-
-    def _visit_binary(self, node: "Node") -> None:
-        left = node.child_by_field_name("left")
-        if left and self._text(node.child_by_field_name("operator")) in ("??", "||"):
-            self._defaulted.add(left.id)
 
     def _visit_if(self, node: "Node") -> None:
         if condition := node.child_by_field_name("condition"):
@@ -295,7 +283,6 @@ class _Reader:
         value = _unwrap(value)
         if variable and variable.type == "identifier" and value:
             name = self._text(variable)
-            self._outline.assigned.add(name)
             self._definitions.setdefault(name, value)
             if callee := self._callee(value):
                 self._outline.variables.append((name, callee))
@@ -379,8 +366,8 @@ class _Reader:
     def _describe(self, expression: "Node | None") -> Value:
         variable = self._text(expression) if expression and expression.type in _NAMES else ""
         node = self._resolve(expression)
-        if node is None:
-            return Value(variable=variable)
+        if node is None or node.type in _NAMES:
+            return Value(variable=variable, is_imported=True)
         if node.type in _FUNCTIONS:
             return self._describe_function(node, variable)
         arguments = _children(node.child_by_field_name("arguments"))
@@ -391,7 +378,7 @@ class _Reader:
 
     def _describe_function(self, node: "Node", variable: str) -> Value:
         only = node.child_by_field_name("parameter")
-        names, types, required = list[str](), list[str](), None
+        names, required = list[str](), None
         for parameter in [only] if only else _children(node.child_by_field_name("parameters")):
             # JavaScript has the name in `left` if there is a default. TypeScript always has it in `pattern`.
             inner = parameter.child_by_field_name("pattern") or parameter.child_by_field_name("left")
@@ -402,10 +389,6 @@ class _Reader:
             if required is None and (has_default or pattern.type == "rest_pattern"):
                 required = len(names)
             names.append(self._text(pattern) if pattern.type == "identifier" else "")
-            types.append(self._text(parameter.child_by_field_name("type")).lstrip(": "))
         return Value(
-            variable=variable,
-            parameters=tuple(names),
-            required=len(names) if required is None else required,
-            is_first_typed=bool(types) and types[0] not in _UNSPECIFIC_TYPES,
+            variable=variable, parameters=tuple(names), required=len(names) if required is None else required
         )

@@ -43,7 +43,9 @@ _REGISTRATION: Final = re.compile(
     r"|errorhandler|exception_handler|error|on_event|before_request|after_request|template_filter)"
 )
 """Decorators that register a function with a framework."""
-_NOT_A_FUNCTION: Final = re.compile(r"^logging\.|(?:Stream|File)Handler$|Blueprint$")
+_HANDLER_REGISTRATION: Final = re.compile(r"(?:.*\.)?(?:signal|addHandler)")
+"""Functions that take the handler of a signal or of a logger."""
+_NOT_A_FUNCTION: Final = re.compile(r"^logging\.|(?:Stream|File)Handler$|Blueprint$|^open$")
 _NOT_AN_EVENT: Final = frozenset(("self", "cls", "signum", "sig", "argv", "environ", "scope"))
 _OTHER_FOLDERS: Final = re.compile(r"(?:^|/)(?:\.|(?:tests?|docs?|examples?|scripts|tools|node_modules)/)")
 _MAX_DEPTH: Final = 6
@@ -246,15 +248,10 @@ class Project:
         return frozenset(self._parts_in(module, function))
 
     def event_handler(self, path: str, *, follows_stars: bool = True) -> EventHandler:
-        """Return the most likely event handler in a file."""
-        handlers = self.list_handlers(path, follows_stars=follows_stars)
-        return max(handlers, key=lambda handler: handler.likelihood, default=EventHandler(path))
-
-    def list_handlers(self, path: str, *, follows_stars: bool = True) -> list[EventHandler]:
-        """Return the names in a file that the wrapper looks for, in its order, and then the dynamic ones."""
+        """Return the function that is most likely an event handler, and not part of a web application."""
         module = self.modules.get(path)
         if module is None:
-            return [EventHandler(path, "handler", Likelihood.CERTAIN)]
+            return EventHandler(path, "handler", Likelihood.CERTAIN)
         used = {node.id for node in module.walk() if isinstance(node, ast.Name) and _is_read(node)}
         used -= {name for statement in module.main_block for name in names_in(statement)}
         handlers = [
@@ -270,7 +267,7 @@ class Project:
             handlers.append(EventHandler(path, "handler", Likelihood.UNLIKELY if source else unknown))
             if source:
                 handlers.append(self.event_handler(source, follows_stars=False)._replace(entry=path))
-        return handlers
+        return max(handlers, key=lambda handler: handler.likelihood, default=EventHandler(path))
 
     def _likelihood(self, module: Module, name: str, value: ast.AST | Import, *, is_used: bool) -> Likelihood:
         is_reserved = name.endswith("handler")
@@ -320,13 +317,53 @@ def needs_arguments(definition: ast.AST | Import) -> bool:
     return isinstance(definition, Function) and required_count(definition) > 0
 
 
+def list_event_functions(modules: Modules, module: Module) -> dict[str, bool]:
+    """Return the names that the wrapper could call, in its order, and whether each is imported."""
+    stars = (item.module for item in module.bindings.get("*", ()) if isinstance(item, Import))
+    sources = [modules.get(modules.locate(name, module.path)) for name in dict.fromkeys(stars)]
+    found = {}
+    for name in HANDLER_NAMES:
+        owner = next((each for each in (module, *sources) if each and name in each.bindings), None)
+        if owner and _takes_event(modules, owner, name):
+            value = owner.bindings[name][-1]
+            found[name] = owner is not module or (isinstance(value, Import) and value.name == name)
+    # `lambda_handler = handler` is one function. The name that counts in any file remains.
+    for name in list(found):
+        value = module.bindings.get(name, [None])[-1]
+        if isinstance(value, ast.Name) and value.id != name and found.keys() >= {name, value.id}:
+            del found[value.id if name.endswith("handler") else name]
+    return found
+
+
+def _takes_event(modules: Modules, module: Module, name: str) -> bool:
+    """Return whether a name may be a function that takes an event, and has no other purpose."""
+    value = module.bindings[name][-1]
+    if isinstance(value, Import):
+        is_module = not value.name or modules.locate(submodule(value), module.path)
+        is_own = name.endswith("handler") or modules.locate(value.module, module.path)
+        return bool(is_own and not is_module)
+    calls = [node for node in module.walk() if isinstance(node, ast.Call)]
+    receivers = {dotted_name(call.func) for call in calls if name in map(dotted_name, call.args)}
+    if any(map(_HANDLER_REGISTRATION.fullmatch, receivers)):
+        return False
+    if isinstance(value, Function):
+        fits = required_count(value) <= 2 or bool(value.decorator_list)
+        return bool(parameters(value) or value.args.vararg) and fits and not _is_registered(value)
+    if isinstance(value, ast.Call):
+        return not _NOT_A_FUNCTION.search(dotted_name(value.func))
+    return not isinstance(value, ast.ClassDef | ast.Constant | ast.Dict | ast.List)
+
+
+def _is_registered(function: Function) -> bool:
+    decorators = (item.func if isinstance(item, ast.Call) else item for item in function.decorator_list)
+    return any(_REGISTRATION.fullmatch(dotted_name(item)) for item in decorators)
+
+
 def _function_likelihood(module: Module, function: Function, *, is_used: bool) -> Likelihood:
     names, is_reserved = parameters(function), function.name.endswith("handler")
     if not (names or function.args.vararg):
         return Likelihood.NONE
-    decorators = (item.func if isinstance(item, ast.Call) else item for item in function.decorator_list)
-    is_registered = any(_REGISTRATION.fullmatch(dotted_name(item)) for item in decorators)
-    if is_registered or required_count(function) > 2 or _NOT_AN_EVENT.intersection(names[:1]):
+    if _is_registered(function) or required_count(function) > 2 or _NOT_AN_EVENT.intersection(names[:1]):
         return Likelihood.UNLIKELY
     if names[:1] == ["event"] or CONTEXT_PARAMETERS.intersection(names[1:2]):
         return Likelihood.CERTAIN

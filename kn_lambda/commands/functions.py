@@ -228,7 +228,10 @@ def _format_summary(name: str, function: FunctionJson, status: StatusJson, outpu
             "backlog": status.get("backlog") and str(Backlog.from_json(status["backlog"])),
             "cold starts": "\n".join(describe_cold_starts(function.get("cold_starts"))),
             "settings": "\n".join(
-                f"{label}: {text}" for label, text in describe_settings(function["configuration"], own_secret)
+                f"{label}: {text}"
+                for label, text in describe_settings(
+                    function["configuration"], own_secret, is_deployed=bool(newest)
+                )
             ),
             "build": _format_build(function),
             "changed": output.format_time(function["desired_at"]),

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any, Final
 
 from automation.events.configuration import (
-    MIXED_EVENT_CONFIGURATION,
     NEW_FUNCTION_CONFIGURATION,
     PAYLOAD_FORMAT_1,
     WITH_AWS_VARIABLES,
@@ -36,7 +35,6 @@ from automation.source.dockerfile_parts import Toolchain
 from automation.source.go import GO_FOLDER, GO_MAIN
 from automation.source.go_files import HandlerLocation, locate_handler
 from automation.source.handler_files import TYPESCRIPT
-from automation.source.legacy_events import reads_envelope
 from automation.source.manifest_files import InvalidManifest
 from automation.source.protocols import LAMBDA, parse_setting
 from automation.source.start_commands import apply_command, find_start_command
@@ -81,7 +79,10 @@ def prepare_command(
     # A monorepo's package manager installs the packages, possibly in a parent folder.
     search_folders = folders_up_to_root(folder) if dependencies.installed else [folder]
     try:
-        detected = _select_handler(code, explicit_handler, report)
+        selection = handler_selection.select(code, None, explicit_handler)
+        detected = selection.handler
+        for note in selection.notes:
+            report(note)
         handler_name = detected.name_for_wrapper(code)
         language = detected.language.name
         if detected.language is languages.DOCKERFILE:
@@ -125,11 +126,7 @@ def prepare_command(
     except (languages.UnknownLanguage, InvalidManifest) as error:
         raise CommandError(str(error), Exit.USAGE_ERROR) from error
     handler = detected.with_web_prefix(handler)
-    defaults = (
-        MIXED_EVENT_CONFIGURATION
-        if reads_envelope(function_code, detected.entry, handler)
-        else NEW_FUNCTION_CONFIGURATION
-    )
+    defaults = NEW_FUNCTION_CONFIGURATION
     if reads_payload_format_1(function_code, detected.entry, handler):
         defaults = replace(defaults, env=(*defaults.env, PAYLOAD_FORMAT_1))
     if is_aws_lambda_code(function_code, detected.entry, handler):
@@ -214,14 +211,6 @@ def _link_node(installed: Interpreter, work_dir: Path) -> Path:
         node.parent.mkdir()
         node.symlink_to(installed.path)
     return node
-
-
-def _select_handler(code: Code, named: str, report: Callable[[str], None]) -> languages.DetectedHandler:
-    """Return the handler of a new function, and report what else could have run."""
-    selection = handler_selection.select(code, None, named)
-    for note in selection.notes:
-        report(f"{note} (a deployed function keeps its entry point)")
-    return selection.handler
 
 
 def _compile_go(

@@ -92,7 +92,11 @@ def endpoints(console: Console) -> list[Endpoint]:
             conditions=status.conditions,
             backlog=status.backlog,
             lines=await lines_at(console.code, description, location) if location else (),
-            settings=list(describe_settings(configuration, secret_name_of(function_id))),
+            settings=list(
+                describe_settings(
+                    configuration, secret_name_of(function_id), is_deployed=bool(description["revisions"])
+                )
+            ),
         )
 
     async def function_log(request: Request) -> Response:

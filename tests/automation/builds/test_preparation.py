@@ -179,16 +179,11 @@ async def test_concurrent_equal_builds_create_one_job(world):
     assert len(world.contexts()) == 1
 
 
-@cases(
-    ("event.source", (), "mixed"),
-    ("event.source", (("HANDLER_EVENT", "data"),), "data"),
-    ("event['a']", (), "data"),
-)
-def test_handler_event_mode_is_detected(body, env, gets, world):
-    code = {"parser.py": f"def handler(event):\n    return {body}\n".encode()}
-    reply = world.specify(code=code, configuration=Configuration(env=env))
+@cases(((), "data"), ((("HANDLER_EVENT", "mixed"),), "mixed"))
+def test_event_format_does_not_depend_on_the_code(env, gets, world):
+    code = {"parser.py": b"def handler(event):\n    return event['source'], event.envelope\n"}
+    world.specify(code=code, configuration=Configuration(env=env))
     assert world.recorded.configuration.env == (("HANDLER_EVENT", gets),)
-    assert ("so HANDLER_EVENT is set to mixed" in reply.message) is (gets == "mixed")
 
 
 REST_API_CODE = {"parser.py": b"def lambda_handler(event, context):\n    return event['httpMethod']\n"}
@@ -286,9 +281,7 @@ def test_explicit_handler_persists_and_rolls_back(world):
     with expect_error("the handler is set to app.orders… source files: shop.py"):
         deployed_handler(world, start(), shop_py=APP)
     assert deployed_handler(world, deploy(handler="")) == "shop.handler"
-    assert deployed_handler(world, start(), shop_py=APP, parser_py=APP) == "parser.handler", (
-        "it follows its file"
-    )
+    assert deployed_handler(world, start(), parser_py=APP) == "parser.handler", "it follows its file"
     assert deployed_handler(world, world.rollback()) == "app.orders"
     assert deployed_handler(world, start(), app_py=APP + b"# again") == "app.orders"
 

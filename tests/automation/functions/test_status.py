@@ -263,12 +263,17 @@ def test_describes_revision_author_and_action():
     ({"timeout_seconds": 30}, {"Timeout": "30 s"}),
     ({"connections": ["mail", "orders-db"]}, {"Connections": "mail, orders-db"}),
     ({"schedules": [{"name": "a", "schedule": "@daily", "time_zone": None}]}, {"Schedule a": "@daily (UTC)"}),
-    ({"env": {"CURRENCY": "CHF", "HANDLER_EVENT": "1"}}, {"CURRENCY": "CHF"}),
+    ({"env": {"CURRENCY": "CHF", "HANDLER_EVENT": "data"}}, {"CURRENCY": "CHF"}),
+    ({"env": {"HANDLER_EVENT": "mixed"}}, {"HANDLER_EVENT": "mixed"}),
     ({"secrets": [{"name": "K", "secret": "shop", "key": "api"}]}, {"K": "from key api of Secret shop"}),
     ({"rollout": IN_STEPS}, {"Rollout": "5%, 100% of traffic, advancing every 9 s"}),
 )
 def test_describes_non_default_settings(configuration, reported):
     assert dict(describe_settings(configuration)) == reported
+
+
+def test_describes_the_event_format_of_a_function_without_the_variable():
+    assert dict(describe_settings({}, is_deployed=True)) == {"HANDLER_EVENT": "mixed"}
 
 
 @cases(

@@ -1,9 +1,15 @@
-"""What a file defines selects the handler, and a running function keeps its own."""
+"""One table selects the handler among a project's entry functions."""
 
 import json
+import re
 
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from automation.errors import InvalidEvent
 from automation.source.entry_points import UnknownLanguage
 from automation.source.handler_selection import select
+from automation.source.handler_signatures import validate_signature
 from tests.automation.source.projects import JS, PY, code
 from tests.automation.tables import cases, expect_error
 
@@ -11,15 +17,21 @@ PARSE, PARSE_JS = "def parse(logs): ...\n", "exports.parse = (logs) => logs;\n"
 LAMBDA = "def lambda_handler(event, context): return parse(event)\n"
 IMPORT = "from parser import parse\n"
 HELPER, HELPER_JS = {"parser.py": PARSE}, {"parser.js": PARSE_JS}
+TRANSFER, TRANSFER_JS = {"transfer.py": PY}, {"transfer.js": JS}
+CALLS_HANDLER = "from transfer import handler\ndef parse(block): return [handler(each) for each in block]\n"
 HANDLER_TS = "import { decode } from './src';\nexport const handler = (event: any) => decode(event);"
 SOURCE = {"src/index.ts": "const parse = (block: any) => [];\nexport { parse };"}
 CONFIGURATION = {"rollup.config.base.mjs": "export const withDefaults = (options) => options;"}
 LIBRARY = {"src/index.ts": "export * from './decode';", "src/decode.ts": "export const decode = () => 1;"}
-LOCAL_RUN = "if __name__ == '__main__': main(1)\n"
+LARGE = "# handler\n" + "ABI = 1\n" * 130_000
 
 
 def package(main, build=None):
     return {"package.json": json.dumps({"main": main, "scripts": {"build": build} if build else {}})}
+
+
+def go(*names, package="a"):
+    return f"package {package}\n" + "".join(f"func {name}(event any) {{}}\n" for name in names)
 
 
 def selected(files, **options):
@@ -28,140 +40,107 @@ def selected(files, **options):
 
 
 @cases(
-    helper=(HELPER | {"handler.py": IMPORT + PY}, "handler.py"),
-    any_name=(HELPER | {"app.py": PY}, "app.py"),
-    source_folder=(HELPER | {"src/app.py": PY}, "src/app.py"),
-    subfolder=(HELPER | {"app/handler.py": IMPORT + PY}, "app/handler.py"),
-    script_in_subfolder=(
-        HELPER_JS | {"lib/index.js": f"require('../parser');{JS}"},
-        "lib/index.js",
-    ),
-    other_language=(HELPER | {"index.js": JS}, "index.js"),
-    go=(HELPER | {"a.go": "package a\nfunc Handler(event any) {}"}, "a.go"),
-    byte_order_mark=(HELPER | {"handler.py": f"\ufeff{PY}"}, "handler.py"),
-    utf_16=(HELPER | {"handler.py": PY.encode("utf-16")}, "handler.py"),
-    syntax_error=(HELPER | {"handler.py": "def handler(event)\n  pass"}, "handler.py"),
-    script_syntax_error=(HELPER_JS | {"app.mjs": "export const handler = (e => {"}, "app.mjs"),
-    imported_fallback=(HELPER | {"app.py": IMPORT + LAMBDA}, "app.py lambda_handler"),
-    own_fallback=({"app.py": f"def main(): ...\n{LAMBDA}"}, "app.py lambda_handler"),
-    two_fallbacks=(
-        HELPER | {"main.py": f"{IMPORT}def handle(block): parse(block)"},
-        "main.py handle",
-    ),
-    main=(HELPER_JS | package("lib/a.js") | {"lib/a.js": JS}, "lib/a.js"),
-    default_export=(
-        HELPER_JS
-        | {"index.js": "const p = require('./parser');\nmodule.exports = (block) => p.parse(block)"},
-        "index.js",
-    ),
-    library=(
-        LIBRARY | package("dist/cjs/index.js", "rollup") | {"handler.ts": HANDLER_TS},
-        "handler.ts",
-    ),
-    bundled_library=(
-        LIBRARY | package("dist/lib.js", "rollup") | {"handler.ts": HANDLER_TS},
-        "handler.ts",
-    ),
-    default_main=(SOURCE | package("index.js", "rollup -c"), "src/index.ts"),
-    dockerfile=({"lambda_function.py": LAMBDA, "Dockerfile": ""}, "lambda_function.py"),
-)
-def test_definition_overrules_name(files, entry):
-    assert selected(files) == entry
-
-
-@cases(
-    tie=({"parser.py": PY, "handler.py": PY}, "parser.py"),
-    local_runner=(HELPER | {"main.py": f"{IMPORT}def main(path): parse(path)\n{LOCAL_RUN}"}, "parser.py"),
+    any_file_name=({"app.py": PY, "decode.py": PARSE}, "app.py"),
+    only_source_file=({"blocks.py": PARSE, "test_it.py": PY}, "blocks.py parse"),
+    package_main=(package("lib/a.js") | {"lib/a.js": PARSE_JS, "b.js": PARSE_JS}, "lib/a.js parse"),
+    handler_beside_fallback=({"app.py": f"def main(path): ...\n{LAMBDA}"}, "app.py lambda_handler"),
+    alias=({"app.py": f"{PY}lambda_handler = handler", "a.py": ""}, "app.py lambda_handler"),
+    alias_of_fallback=({"app.py": f"{PARSE}handler = parse", "a.py": ""}, "app.py"),
+    default_alias=({"a.mjs": "export function parse(b) {}\nexport default parse"}, "a.mjs parse"),
+    default_export=({"index.js": "module.exports = (block) => block"}, "index.js default"),
+    main_without_parameters=(HELPER | {"main.py": f"{IMPORT}def main(): parse(1)"}, "parser.py parse"),
     trial_script=({"app.py": PY, "run.py": "from app import handler\nhandler({})"}, "app.py"),
-    log_handler=(HELPER | {"log.py": "handler = logging.StreamHandler()"}, "parser.py"),
-    signal_handler=(HELPER | {"stop.py": "def handler(signum, frame): ..."}, "parser.py"),
-    own_helper=({"parser.py": f"import swaps\n{PARSE}", "swaps.py": "def handler(log): ..."}, "parser.py"),
-    test=(HELPER | {"test_it.py": PY}, "parser.py"),
-    vendored=(HELPER | {"library/handler.py": PY}, "parser.py"),
-    example=(HELPER | {"examples/handler.py": IMPORT + PY}, "parser.py"),
-    reexport=({"index.js": "module.exports = require('./app')", "app.js": JS}, "index.js"),
-    built=(package("dist/bundle.js", "webpack") | {"src/app.ts": HANDLER_TS}, "dist/bundle.js"),
-    built_into_top=(SOURCE | package("index.js", "esbuild --outfile=index.js"), "index.js"),
-    unknown_main=(HELPER_JS | package("dist/bundle.js", "webpack"), "parser.js"),
+    trial_in_main=({"app.py": PY, "main.py": "from app import handler\ndef main(): handler({})"}, "app.py"),
+    library_function=({"main.py": "from dateutil.parser import parse\ndef handle(e): ..."}, "main.py handle"),
+    log_handler=(HELPER | {"log.py": "handler = Rich()\nlog.addHandler(handler)"}, "parser.py parse"),
+    signal_handler=({"parser.py": f"{PARSE}def handler(a, b): ...\nsignal(1, handler)"}, "parser.py parse"),
+    example=(HELPER | {"examples/handler.py": IMPORT + PY}, "parser.py parse"),
+    vendored=({"app.py": PY, "library/handler.py": PY}, "app.py"),
+    no_function_in_parser=({"parser.py": "def decode(log): ...", "handler.py": PY}, "handler.py"),
+    byte_order_mark=({"app.py": f"\ufeff{PY}", "main.py": ""}, "app.py"),
+    utf_16=({"app.py": PY.encode("utf-16"), "main.py": ""}, "app.py"),
+    syntax_error=({"app.py": "def handler(event)\n  pass", "main.py": ""}, "app.py"),
+    script_syntax_error=({"app.mjs": "export const handler = (e => {", "index.js": ""}, "app.mjs"),
+    after_large_files=({"a.py": LARGE, "b.py": LARGE, "z.py": LAMBDA + LARGE}, "z.py lambda_handler"),
+    barrel=({"index.ts": "export * from './a'", "a.ts": "", "handler.ts": HANDLER_TS}, "handler.ts"),
+    build_output=({"index.ts": HANDLER_TS, "dist/index.js": JS}, "index.ts"),
+    default_main=(SOURCE | CONFIGURATION | package("index.js", "rollup -c"), "src/index.ts parse"),
+    built=(SOURCE | CONFIGURATION | package("dist/index.js", "rollup -c"), "dist/index.js parse"),
+    built_into_top=(SOURCE | package("index.js", "esbuild --outfile=index.js"), "index.js parse"),
+    go=({"a.go": go("Parse"), "b.go": go("Handler")}, "b.go Handler"),
+    go_unexported=({"a.go": go("Handle", "parse")}, "a.go Handle"),
+    dockerfile=(
+        {"lambda_function.py": LAMBDA, "a.py": "", "Dockerfile": ""},
+        "lambda_function.py lambda_handler",
+    ),
     program=({"server.py": PARSE, "Dockerfile": ""}, "Dockerfile"),
-    rejected_helper=({"parser.py": "def decode(log): ...", "handler.py": PY}, "handler.py"),
-    rejected_configuration=(SOURCE | CONFIGURATION | package("index.js", "rollup -c"), "src/index.ts"),
-    configuration_and_build=(SOURCE | CONFIGURATION | package("dist/index.js", "rollup -c"), "dist/index.js"),
-    no_conventional_name=({"blocks.py": PARSE, "abi.py": ""}, "blocks.py"),
 )
-def test_misleading_files_are_not_selected(files, entry):
+def test_only_entry_function_runs(files, entry):
     assert selected(files) == entry
 
 
-TRANSFER, TRANSFER_JS = {"transfer.py": PY}, {"transfer.js": "exports.handler = (event) => event.amount;"}
-USES_TRANSFER, USES_TRANSFER_JS = f"import transfer\n{PARSE}", f"require('./transfer');\n{PARSE_JS}"
-CALLS_HANDLER = "from transfer import handler\ndef parse(block): return [handler(each) for each in block]\n"
-BY_MAIN = TRANSFER_JS | package("blocks.js") | {"blocks.js": USES_TRANSFER_JS}
+@cases(
+    direct=(HELPER | {"handler.py": IMPORT + PY}, "handler.py"),
+    indirect=(TRANSFER | {"app.py": f"import a\n{PY}", "a.py": "import transfer"}, "app.py"),
+    aws_name=(HELPER | {"app.py": IMPORT + LAMBDA}, "app.py lambda_handler"),
+    subfolder=(HELPER | {"app/handler.py": IMPORT + PY}, "app/handler.py"),
+    script=(HELPER_JS | {"lib/index.js": f"require('../parser');{JS}"}, "lib/index.js"),
+    passed_on=({"main.py": "set_up()\nfrom app import handler", "app.py": PY}, "main.py"),
+    passed_on_by_star=({"main.py": "from app import *", "app.py": PY}, "main.py"),
+    passed_on_by_script=({"index.js": "module.exports = require('./app')", "app.js": JS}, "index.js"),
+    library=(LIBRARY | package("dist/lib.js", "rollup") | {"handler.ts": HANDLER_TS}, "handler.ts"),
+    bundle=(package("dist/bundle.js", "webpack") | {"src/app.ts": HANDLER_TS}, "dist/bundle.js"),
+)
+def test_handler_that_imports_the_others_runs(files, entry):
+    assert selected(files) == entry
 
 
 @cases(
-    direct=(TRANSFER | {"parser.py": USES_TRANSFER}, "parser.py"),
-    indirect=(TRANSFER | {"parser.py": f"import a\n{PARSE}", "a.py": "import transfer"}, "parser.py"),
-    relative=(TRANSFER | {"parser.py": f"from . import transfer\n{PARSE}"}, "parser.py"),
-    package=(
-        TRANSFER
-        | {"parser.py": f"from lib import a\n{PARSE}", "lib/__init__.py": "from .b import a"}
-        | {"lib/b.py": "from transfer import handler as a"},
-        "parser.py",
+    two_handlers=({"parser.py": PY, "handler.py": PY}, "parser.handler handler.handler"),
+    old_copy=(HELPER | {"parser_old.py": PY}, "parser.parse parser_old.handler"),
+    two_fallbacks=(HELPER | {"main.py": f"{IMPORT}def main(block): ..."}, "parser.parse main.main"),
+    two_fallbacks_in_a_file=({"a.py": f"{PARSE}def main(path): ..."}, "a.parse a.main"),
+    two_handlers_in_a_file=({"a.py": PY + LAMBDA}, "a.handler a.lambda_handler"),
+    calls_imported_handler=(TRANSFER | {"parser.py": CALLS_HANDLER}, "parser.parse transfer.handler"),
+    calls_by_star=(
+        TRANSFER | {"parser.py": CALLS_HANDLER.replace("handler", "*", 1)},
+        "parser.parse transfer.handler",
     ),
-    imported_by_name=(TRANSFER | {"parser.py": CALLS_HANDLER}, "parser.py parse"),
-    imported_by_star=(TRANSFER | {"parser.py": CALLS_HANDLER.replace("handler", "*", 1)}, "parser.py parse"),
-    imported_into_main=(TRANSFER | {"main.py": CALLS_HANDLER.replace("parse", "main")}, "main.py main"),
-    reexported_parser=(TRANSFER | {"parser.py": "from a import parse", "a.py": USES_TRANSFER}, "parser.py"),
-    runnable_parser=(TRANSFER | {"parser.py": USES_TRANSFER + LOCAL_RUN}, "parser.py"),
-    runnable_main=(TRANSFER | {"main.py": USES_TRANSFER + LOCAL_RUN}, "main.py"),
-    any_file_name=(TRANSFER | {"blocks.py": USES_TRANSFER}, "blocks.py"),
-    helper_named_handler=({"parser.py": f"import handler\n{PARSE}", "handler.py": PY}, "parser.py"),
-    helper_with_context=({"parser.py": USES_TRANSFER, "transfer.py": LAMBDA}, "parser.py"),
-    cycle=({"parser.py": USES_TRANSFER, "transfer.py": f"from parser import ABI\n{PY}"}, "parser.py"),
-    long_cycle=(
-        {"parser.py": f"import a\n{PARSE}", "a.py": "import b", "b.py": f"import parser\n{PY}"},
-        "parser.py",
+    calls_handler_of_a_package=(
+        {"parser.py": CALLS_HANDLER, "transfer/__init__.py": PY},
+        "parser.parse parser.handler",
     ),
-    cycle_from_handler=({"parser.py": f"import app\n{PARSE}", "app.py": IMPORT + PY}, "app.py"),
-    unrelated_cycle=(
-        {"parser.py": f"import a, handler\n{PARSE}", "a.py": "import parser", "handler.py": PY},
-        "parser.py",
+    fallback_imports_handler=(
+        TRANSFER | {"blocks.py": f"import transfer\n{PARSE}"},
+        "blocks.parse transfer.handler",
     ),
-    indirect_handler=(TRANSFER | {"app.py": f"import a\n{PY}", "a.py": "import transfer"}, "app.py"),
-    local_runner=(TRANSFER | {"main.py": CALLS_HANDLER.replace("parse", "main") + LOCAL_RUN}, "transfer.py"),
-    script=(TRANSFER_JS | {"parser.js": USES_TRANSFER_JS}, "parser.js"),
+    cycle=(
+        {"parser.py": f"import transfer\n{PARSE}", "transfer.py": f"from parser import ABI\n{PY}"},
+        "parser.parse transfer.handler",
+    ),
+    subfolder=(HELPER | {"library/handler.py": PY}, "parser.parse library.handler.handler"),
+    large_bundle=(HELPER_JS | {"dist/index.js": JS + " " * 2**20}, "parser.parse dist/index.handler"),
     default_export=(
-        TRANSFER_JS
-        | {"index.js": "require('./a'); module.exports = (b) => b", "a.js": "require('./transfer')"},
-        "index.js",
+        TRANSFER_JS | {"index.js": "const a = require('./transfer'); module.exports = (b) => a.handler(b)"},
+        "index.default transfer.handler",
     ),
-    script_cycle=(
-        {"parser.js": USES_TRANSFER_JS, "transfer.js": f"require('./parser'); JSON.parse('1');\n{JS}"},
-        "parser.js",
-    ),
-    package_main=(BY_MAIN, "blocks.js"),
+    languages=(HELPER | {"index.js": JS}, "parser.parse index.handler"),
+    go=({"a.go": go("Handle", "parse", package="main")}, "a.Handle a.parse"),
+    fallback_that_does_not_count=({"blocks.py": PARSE, "abi.py": ""}, "blocks.parse"),
 )
-def test_parser_runs_instead_of_its_helper(files, entry):
-    assert selected(files) == entry
+def test_anything_else_is_rejected_with_settings_that_work(files, expected):
+    try:
+        listed = [selected(files)]
+    except UnknownLanguage as error:
+        listed = re.findall(r"set `handler: (.*?)`", str(error))
+
+    assert sorted(listed) == sorted(expected.split())
+    for setting in listed:
+        assert select(code(files), named=setting).handler.name_for_wrapper(files) == setting
 
 
 @cases(
-    (TRANSFER | {"parser.py": USES_TRANSFER}, "transfer.handler", 2, "transfer.py"),
-    (TRANSFER | {"parser.py": CALLS_HANDLER.replace("handler", "*", 1)}, "parser.handler", 2, "parser.py"),
-    (TRANSFER | {"parser.py": CALLS_HANDLER}, "parser.handler", 1, "parser.py"),
-    (TRANSFER | {"parser.py": CALLS_HANDLER}, "parser.parse", 1, "parser.py parse"),
-    (BY_MAIN, "transfer.handler", 2, "transfer.js"),
-)
-def test_redeployment_keeps_a_running_helper(files, running, version, entry):
-    for _ in range(2):
-        assert selected(files, running=running, version=version) == entry
-        version = select(code(files), running=running, version=version).version
-
-
-@cases(
-    (HELPER | {"a.py": PY, "b.py": PY}, "for a.py, set `handler: a.handler`; for b.py"),
-    ({"main.py": PY, "index.js": JS}, "are in different languages"),
+    ({"parser.py": PY, "parser.js": JS}, "are in different languages"),
     ({"package.json": '{"main": "lib/a.js",}', "lib/a.js": JS}, "package.json is not valid JSON: … line 1"),
     (
         {"a.py": PARSE, "b.py": "", "site/app.py": "app = Flask(1)", "site/requirements.txt": ""},
@@ -176,9 +155,19 @@ def test_rejection_names_what_was_found(files, problem):
 
 @cases(("handler.py", ""), ("Handler.py.txt", PY), ("handler.py", f"{IMPORT}def handlr(event): parse(event)"))
 def test_helper_does_not_stand_in_for_an_unusable_handler(path, text):
-    files, problem = code(HELPER | {path: text}), f"no handler was found in {path};"
-    with expect_error(f"{problem} … to parser.parse", UnknownLanguage):
-        select(files)
+    with expect_error(f"no handler was found in {path}; … to parser.parse", UnknownLanguage):
+        select(code(HELPER | {path: text}))
+
+
+def test_helper_does_not_stand_in_for_a_running_handler_that_is_lost():
+    version = select(code(HELPER | {"app.py": IMPORT + PY})).version
+
+    with expect_error("no handler was found in app.py;", UnknownLanguage):
+        select(
+            code(HELPER | {"app.py": f"{IMPORT}def handlr(e): parse(e)"}),
+            running="app.handler",
+            version=version,
+        )
 
 
 @cases("handler", "process")
@@ -187,30 +176,32 @@ def test_function_name_selects_the_file_that_defines_it(name):
 
 
 @cases(
-    (HELPER | {"handler.py": IMPORT + PY}, "parser.handler", "parser.py"),
-    (HELPER | {"handler.py": PY}, "handler.handler", "handler.py"),
     ({"parser.py": PY, "handler.py": PY}, "handler.handler", "handler.py"),
+    (HELPER | {"handler.py": PY}, "parser.parse", "parser.py parse"),
+    (HELPER | {"handler.py": PY}, "parser.handler", "parser.py parse"),
+    (HELPER | {"handler.py": IMPORT + PY}, "parser.handler", "handler.py"),
+    ({"blocks.py": PARSE, "abi.py": ""}, "blocks.parse", "blocks.py parse"),
     ({"parser.py": "A = 1", "handler.py": PY}, "parser.handler", "handler.py"),
-    ({"a.py": PY, "b.py": f"import a\n{PY}"}, "a.handler", "a.py"),
-    ({"app.py": PARSE + LAMBDA}, "app.handler", "app.py"),
+    (TRANSFER | {"parser.py": CALLS_HANDLER}, "parser.handler", "parser.py"),
+    (TRANSFER | {"parser.py": CALLS_HANDLER}, "parser.parse", "parser.py parse"),
+    (TRANSFER | {"parser.py": CALLS_HANDLER}, "transfer.handler", "transfer.py"),
+    ({"a.go": go("Handle", "Parse")}, "a.Parse", "a.go Parse"),
     ({"app.py": LAMBDA, "Dockerfile": ""}, "Dockerfile", "Dockerfile"),
-    (package("b.js") | {"a.js": JS, "b.js": JS}, "a.handler", "b.js"),
-    (package("b.js") | {"a.js": JS, "b.js": PARSE_JS}, "a.handler", "a.js"),
-    (SOURCE | package("index.js", "make"), "index.handler", "index.js"),
+    (SOURCE | package("index.js", "make"), "index.handler", "index.js parse"),
 )
-def test_existing_function_keeps_its_entry(files, running, entry):
+def test_running_function_decides_among_several(files, running, entry):
     assert selected(files, running=running) == entry
 
 
-async def test_reply_names_the_candidates_even_without_a_build(world):
-    world.put(PARSE.encode())
-    world.put(PY.encode(), "handler.py")
-    first = world.start()
-    world.complete(first)
-    for reply in (first, world.start()):
-        (note,) = reply.fields["notes"]
-        assert "the entry point is handler.handler" in note
-        assert "other candidates: parser.parse" in note
+def test_note_names_what_a_running_function_does_not_run():
+    (note,) = select(code(HELPER | {"handler.py": PY}), running="parser.parse").notes
+
+    assert note.startswith("not run: handler.handler;")
+
+
+@cases(("parser.handler", "parser.py"), ("parser.parse", "parser.py parse"))
+def test_stored_revision_keeps_its_entry_whatever_the_table_says(running, entry):
+    assert selected(HELPER | {"handler.py": IMPORT + PY}, running=running, is_stored=True) == entry
 
 
 async def test_function_follows_its_handler_to_another_file(make_world):
@@ -231,17 +222,63 @@ async def test_handler_in_a_subfolder_is_deployed_and_kept(make_world):
         assert world.recorded.deployment.handler == "app.handler.handler"
 
 
-@cases(
-    fallback=(HELPER_JS, "dist/index.js", JS),
-    handler=({"parser.js": JS}, "dist/index.js", JS),
-    bundle=(HELPER_JS, "dist/index.js", JS + " " * 2**20),
-    python=(HELPER, "app/handler.py", PY),
+STEMS = ("parser", "main", "handler", "index", "app", "blocks", "erc20")
+NAMES = ("handler", "lambda_handler", "main", "parse", "handle", "decode")
+PARAMETERS = st.tuples(
+    st.sampled_from(("event", "block", "data", "log", "argv", "signum", "self")),
+    st.sampled_from(("context", "ctx", "frame", "options")),
 )
-def test_note_names_an_unselected_handler_in_a_subfolder(files, path, text):
-    selection = select(code(files | {path: text}))
-    assert selection.handler.entry in files
-    assert selection.notes[0].count(f".handler in {path}") == 1
+MODULES = st.tuples(
+    st.lists(st.sampled_from(NAMES), min_size=1, max_size=2, unique=True),
+    st.lists(st.sampled_from(STEMS), max_size=2),
+    st.integers(1, 2),
+)
 
 
-def test_build_output_is_not_another_candidate():
-    assert select(code({"index.ts": HANDLER_TS, "dist/index.js": JS})).notes == ()
+def write_module(suffix, module, parameters):
+    names, imports, count = module
+    arguments = ", ".join(parameters[:count])
+    if suffix == ".py":
+        lines = [f"import {stem}" for stem in imports] + [f"def {name}({arguments}): ..." for name in names]
+    else:
+        lines = [f"require('./{stem}');" for stem in imports]
+        lines += [f"exports.{name} = ({arguments}) => 1;" for name in names]
+    return "\n".join(lines)
+
+
+def try_select(files):
+    try:
+        handler = select(code(files)).handler
+        validate_signature(code(files), handler.entry, handler.function or "handler")
+    except (UnknownLanguage, InvalidEvent):
+        return None
+    return handler.entry, handler.function
+
+
+@settings(max_examples=300)
+@given(
+    suffix=st.sampled_from((".py", ".js")),
+    project=st.dictionaries(st.sampled_from(STEMS), MODULES, min_size=1, max_size=3),
+    parameters=st.lists(PARAMETERS, min_size=6, max_size=6),
+    unrelated=st.tuples(st.sampled_from(("a", "old", "zz", *STEMS)), st.sampled_from(NAMES)),
+)
+def test_parameter_names_and_unrelated_files_never_select_another_entry(
+    suffix, project, parameters, unrelated
+):
+    files, renamed = (
+        {
+            stem + suffix: write_module(suffix, project[stem], each)
+            for stem, each in zip(project, names, strict=False)
+        }
+        for names in (parameters[:3], parameters[3:])
+    )
+    entry, (stem, name) = try_select(files), unrelated
+
+    assert try_select(renamed) == entry
+
+    is_related = stem in project or any(stem in imports for _, imports, _ in project.values())
+    # The fallback of an only source file stops counting when another file has an entry function.
+    is_only_source = len(project) == 1 and not project.keys() & STEMS[:4] and name != "decode"
+    if entry and not (is_related or is_only_source):
+        added = {stem + suffix: write_module(suffix, ([name], [], 1), parameters[0])}
+        assert try_select(files | added) in (entry, None)

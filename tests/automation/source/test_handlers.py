@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 from automation.builds import preparation
-from automation.source import handler_files, handler_signatures, languages, legacy_events
+from automation.source import handler_files, handler_signatures, languages
 from automation.source.languages import UnknownLanguage, detect
 from runtimes.python.wrapper.handlers import FALLBACK_FUNCTIONS
 from tests.automation.source.projects import JS, PY, code, context
@@ -287,33 +287,6 @@ def test_wrappers_use_same_fallback_handlers():
     script = (Path(__file__).parents[3] / "runtimes/nodejs/wrapper/handlers.js").read_text()
     assert handler_signatures.PYTHON_HANDLER_NAMES == FALLBACK_FUNCTIONS
     assert f"const FALLBACKS = {list(handler_signatures.NODEJS_HANDLER_NAMES)};" in script
-
-
-@cases(
-    ("a.py", "def handler(event, context):\n    return event.source", True),
-    ("a.py", "async def handler(e: dict[str, str]):\n    return e.envelope.id == e.id", True),
-    ("a.py", "def handler(event):\n    return event['source']", True),
-    ("a.py", "def handler(event):\n    return event.get('source')", True),
-    ("a.py", "def handler(event):\n    return event.get('source', 'web')", False),
-    ("a.py", "def handler(event):\n    return event.get('source') or 'web'", False),
-    ("a.js", "exports.handler = async (event) => event.source ?? 'web'", False),
-    ("a.py", "def handler(event, context):\n    return context.event.source", False),
-    ("a.py", "def handler(event):\n    return event['type'], event['id'], event['data']", False),
-    ("a.py", "def handler(event: Order):\n    return event.id", False),
-    ("a.py", "def handler(event):\n    event = Order(**event)\n    return event.id", False),
-    ("a.py", "def handler(event):\n    return 1  # not event.source", False),
-    ("a.js", "exports.handler = async (event, context) => event.source", True),
-    ("a.js", "module.exports = { handler: async function (e) { return e?.envelope.type } }", True),
-    ("a.mjs", "export default event => event.source", True),
-    ("a.ts", "export async function handler(event: any) { return event['source']; }", True),
-    ("a.ts", "export const handler = async (event: Order) => event.source", False),
-    ("a.js", "exports.handler = async (event, context) => context.event.source", False),
-    ("a.js", "exports.handler = async (event) => [event.id, event.type, event.data]", False),
-    ("a.js", "exports.handler = async (event) => 1 // not event.source", False),
-    ("a.go", "package a\n\nfunc handler(event Event) string { return event.source }", False),
-)
-def test_detects_handler_that_reads_envelope(entry, text, reads):
-    assert legacy_events.reads_envelope(code({entry: text}), entry, "a.handler") is reads
 
 
 NEXT = '{"scripts": {"build": "next build", "start": "next start"}}'
