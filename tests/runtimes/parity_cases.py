@@ -18,6 +18,7 @@ STRUCTURED = {"specversion": "1.0", "id": "e-1", "source": "s", "type": "t"}
 CALL = {"ce-type": "io.knative.lambda.invoke.sync"}
 START = {"ce-type": "network.notifi.lambda.parser.start"}
 TRACE = "0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331"
+RETURNED_RESPONSE = "knative-lambda-returned-response"
 BOM = "\ufeff".encode()
 GZIP, TOO_LONG = {"content-encoding": "gzip"}, gzip.compress(bytes(11 * 2**20))
 
@@ -121,6 +122,7 @@ JSON_MODES = {"data": _inserted, "payload": _invoked}
 VALUES: list[Any] = [
     *([1, 2], "text", 7, 1.5, True, False, {}, -0.0, {"ü": "😀", "__proto__": 1}, {"": "a\0b"}),
     [0.1 + 0.2, 1e21, 1e-7, 123456789.123],
+    *(2**53 + 1, {"wei": [-(2**256), 10**400, 2**53 - 1, 2**53, 0.5, "[12345678901234567890"]}),
 ]
 
 BODIES: list[tuple[str, bytes, Any]] = [
@@ -128,11 +130,18 @@ BODIES: list[tuple[str, bytes, Any]] = [
     (JSON, b'{"a": 1, "a": 2}', {"a": 2}),
     ("application/vnd.x+json", b'{"a": 1}', {"a": 1}),
     ("text/json", b'{"a": 1}', {"a": 1}),
-    *((kind, b"", {}) for kind in (JSON, "text/plain", "application/octet-stream")),
+    *((kind, b"", {}) for kind in (JSON, "application/x-www-form-urlencoded")),
+    ("text/plain", b"", ""),
+    ("application/octet-stream", b"", {"bytes": ""}),
     *(("text/plain", text.encode(), text) for text in ("tea, 3 €", "[tea] {}", "7", "{{name}}, hello")),
     ("text/csv", b"[]", "[]"),
     ("text/markdown", b"{}", "{}"),
-    ("text/csv; charset=windows-1252", "Käse".encode(), "Käse"),
+    ("text/csv; charset=windows-1252", "Käse".encode(), "KÃ¤se"),
+    ("text/csv; charset=US-ASCII", "Käse".encode(), "Käse"),
+    ("text/plain; charset=utf-16le", "cafe".encode("utf-16-le"), "cafe"),
+    ("text/plain; charset=utf-16", "\ufeffcafe".encode("utf-16-be"), "cafe"),
+    *((kind, b"\xff", {"bytes": "ff"}) for kind in ("text/plain", "text/csv; charset=utf-16")),
+    ("text/csv; charset=klingon", b"tea", {"bytes": b"tea".hex()}),
     ("text/csv; charset=windows-1252", "Tee;2 €".encode("cp1252"), "Tee;2 €"),
     ('text/csv;charset="ISO-8859-1"', "Käse €".encode("cp1252"), "Käse €"),
     ("text/csv; charset=utf-16", "Käse".encode("utf-16"), "Käse"),
@@ -148,8 +157,6 @@ REJECTED_BODIES: list[tuple[str, bytes, str]] = [
     (JSON, "[1]".encode("utf-16"), "not JSON"),
     (JSON, b"[" * 100_000, ""),
     ("application/json; charset=iso-8859-1", '"ü"'.encode("latin-1"), "not JSON"),
-    ("text/plain", b"\xff", "not UTF-8"),
-    ("text/csv; charset=klingon", b"\xff", "as klingon"),
     *((kind, b"a=1", "content type") for kind in ("json", "/", "text/", "multipart/", "multipart/;a")),
 ]
 """Content types and bodies that are rejected, and the reason."""
@@ -159,7 +166,7 @@ FORMS = [
     "Application/X-WWW-Form-Urlencoded ; a=b",
     "multipart/form-data; a=b",
 ]
-"""Rejected in events. A direct request with one is a web request; see test_routes.py."""
+"""Bytes in events. A direct request with one is a web request; see test_routes.py."""
 
 ENCODINGS: list[tuple[str, Callable[[bytes], bytes], Expectation | None]] = [
     ("identity", bytes, None),
@@ -304,7 +311,12 @@ RESULTS: list[tuple[Any, Expectation]] = [
     *((value, result({"statusCode": 200, "body": value})) for value in BODIES_OF_RESULTS),
     *((value, result(value)) for value in ({"statusCode": 202, "body": {"a": 1}}, {"statusCode": 204})),
     (GATEWAY, result(GATEWAY)),
-    ({"statusCode": 202, "headers": None, "body": None}, result({"statusCode": 202, "body": None})),
+    *(
+        ({"statusCode": 202, "headers": None, "body": body}, result({"statusCode": 202, "body": body}))
+        for body in (None, 2**64 + 1)
+    ),
+    ({"statusCode": 200, "body": 1}, lambda response: RETURNED_RESPONSE in response.headers),
+    (1, lambda response: RETURNED_RESPONSE not in response.headers),
     *(
         (value, attribute("holdsevents", "true"))
         for value in (RETURNED_EVENT, [RETURNED_EVENT, RETURNED_EVENT])
@@ -381,7 +393,7 @@ def _data() -> Iterator[ParityCase]:
         for kind, body, why in REJECTED_BODIES:
             yield _named(mode, kind, body), make(kind, body), rejected(400, why)
         for kind in FORMS if mode != "call" else ():
-            yield _named(mode, kind), make(kind, b"a=1"), rejected(400, "content type")
+            yield _named(mode, kind), make(kind, b"a=1"), handler_gets({"bytes": b"a=1".hex()})
 
 
 def _compressed() -> Iterator[ParityCase]:
@@ -402,7 +414,7 @@ def _attributes() -> Iterator[ParityCase]:
         for text in TEXTS:
             yield _named("ce-", name, text), _event(JSON, b"1", **{f"ce-{name}": text}), any_response
             yield _named(name, text), structured(f'"{name}": {json.dumps(text)}'), any_response
-    for text in ("1", "-1", "true", "null"):
+    for text in ("1", "-1", "true", "null", "12345678901234567890"):
         yield _named("ext", text), structured(f'"ext": {text}'), any_response
     for text in ("1.5", "[1]", "{}"):
         yield _named("ext", text), structured(f'"ext": {text}'), rejected(400, "'ext'")

@@ -378,3 +378,42 @@ def test_failed_step_shows_no_secret_and_replays_unchanged(run, service):
     for shown in (describe_steps(journal.run), journal.events):
         assert "clé [redacted]" in str(shown)
         assert "hidden-key" not in str(shown)
+
+
+VALUES_JS = """
+const { withDurableExecution } = require('@aws/durable-execution-sdk-js');
+
+exports.handler = withDurableExecution(async (event, context) => {
+  JSON.stringify(new Map([[1, 2]])); // the function's own conversions are its own business
+  const stored = await context.step('read', async () => eval(event.step));
+  return eval(event.result);
+});
+"""
+WEI = 1234567890123456789
+
+
+@only("nodejs")
+@pytest.mark.parametrize(
+    ("step", "result", "expected"),
+    [
+        ("({ wei: event.wei + 1n })", "[stored.wei + 1n]", f"[{WEI + 2}]"),
+        ("new Response()", "({})", "{}"),
+        (
+            "1",
+            "({ totals: new Map([[1, 2]]) })",
+            "the handler's result is not JSON-serializable: totals is a Map",
+        ),
+        ("1", "[NaN]", "the handler's result is not JSON-serializable: [0] is NaN"),
+        ("[new Set([1])]", "stored", "the value of read is not JSON-serializable: [0] is a Set"),
+    ],
+)
+def test_javascript_run_keeps_its_values_or_fails(run, service, step, result, expected):
+    service.status, service.asked, service.updates = 200, [], []
+    function = start_with_sdk(run, "nodejs", {"parser.js": VALUES_JS}, **service.env)
+    details = {"InputPayload": json.dumps({"wei": WEI, "step": step, "result": result})}
+
+    for _ in ("first invocation", "replay"):
+        first, *steps = running_journal(*service.updates).run.operations.values()
+        operations = [first.to_wire(1000) | {"ExecutionDetails": details}, *(s.to_wire(1000) for s in steps)]
+        output = function.send({**RUN, "InitialExecutionState": {"Operations": operations}}).result
+        assert (output.get("Result") or output["Error"]["ErrorMessage"]) == expected

@@ -4,13 +4,15 @@ parity_cases.py covers the forms of data and attributes.
 """
 
 import datetime
+import json
 import time
 
 import pytest
 
 from automation.events.parser import parse
 from automation.invocations import messages
-from tests.runtimes.conftest import deliver, only
+from tests.runtimes.conftest import deliver
+from tests.runtimes.parity_cases import START
 from tests.runtimes.process import EVENT, JSON, SPAN, TRACE, TRACEPARENT
 
 ATTRIBUTES = {"id": "e-1", "type": "t.parser.start", "source": "network.notifi.acme"}
@@ -69,7 +71,7 @@ def test_context_and_log_describe_invocation(actions):
 def test_rejected_event_is_logged_with_attributes(actions):
     replies = {
         "no-json": actions.request("POST", "/", b"{", EVENT | JSON | {"ce-id": "no-json"}),
-        "form": actions.send("a=1", ce_id="form", content_type="application/x-www-form-urlencoded"),
+        "form": actions.send("a=1", ce_id="form", content_type="form"),
         "odd-name": actions.send({}, ce_id="odd-name", ce_not_a_name="x"),
         "odd-value": actions.send_structured(id="odd-value", ext=[1]),
     }
@@ -78,9 +80,18 @@ def test_rejected_event_is_logged_with_attributes(actions):
         actions.wait_for_record(message="the event was not handled", cloudevent=ATTRIBUTES | {"id": id})
 
 
-@only("python", "nodejs")
+@pytest.mark.parametrize("metadata", [{}, {"deadlineAt": "soon"}])
+def test_rejection_names_the_senders_event(actions, metadata):
+    original = json.dumps(
+        {"id": "upload-17", "source": "gateway", "type": "file.received", "metadata": metadata}
+    )
+    headers = EVENT | JSON | START | {"ce-invocation": original}
+    for body in (b"{", b'"\xff"'):
+        reply = actions.request("POST", "/", body, headers)
+        assert (reply.status, reply.headers["ce-causationid"]) == (400, "upload-17")
+
+
 def test_missing_data_fields_ignore_event_attributes(run):
-    """In Go a struct with the names of an event gets the whole one."""
     function, nothing = run("optional"), dict.fromkeys(("source", "type", "subject", "data"))
     for data in ({}, {"type": "order"}, {"source": "shop", "data": [1]}):
         assert function.send(data, ce_subject="p1").result == nothing | data

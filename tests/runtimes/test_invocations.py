@@ -154,8 +154,8 @@ def test_handler_uses_project_and_returns_json(do, text, result):
 
 
 @only("nodejs")
-def test_bigint_becomes_a_decimal_string(do):
-    assert do("{ wei: [-(2n ** 64n), null, 1] }").result == {"wei": [str(-(2**64)), None, 1]}
+def test_bigint_becomes_an_integer(do):
+    assert do("{ wei: [-(2n ** 64n), null, 1] }").result == {"wei": [-(2**64), None, 1]}
     assert "[1] is NaN" in do("[1n, NaN]").message
 
 

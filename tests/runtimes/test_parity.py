@@ -72,14 +72,13 @@ TEA = {"data": "茶", "event": ANY}
 @pytest.mark.parametrize(
     ("kind", "body", "outcomes"),
     [
-        (AS_JSON, b'{"return": 9007199254740993}', [2**53 + 1, 2**53, 2**53]),
         (AS_JSON, b'{"return": {"statusCode": 202.0, "body": 1}}', [{"statusCode": 202, "body": 1}, 1, 1]),
         (AS_JSON, b'{"return": 1, "far": 1e400}', [1, 1, "VALIDATION_ERROR"]),
         (AS_JSON, nested(900), [1, 1, 1]),
         (AS_JSON, nested(10_001), [ANY, 1, "VALIDATION_ERROR"]),  # Python's limit depends on its version.
         (AS_JSON, nested(1_000_000), ["VALIDATION_ERROR", 1, "VALIDATION_ERROR"]),
-        (AS_JSON, rb'{"return": "a\ud800"}', ["a\ud800", "a\ud800", "a\ufffd"]),
-        (SHIFT_JIS, "茶".encode("shift_jis"), [TEA, TEA, "VALIDATION_ERROR"]),
+        (AS_JSON, rb'{"return": "a\ud800"}', ["a\ud800", "a\ud800", "VALIDATION_ERROR"]),
+        (SHIFT_JIS, "茶".encode("shift_jis"), [TEA, TEA, TEA | {"data": {"bytes": "9283"}}]),
     ],
     ids=lambda value: str(value)[:30],
 )

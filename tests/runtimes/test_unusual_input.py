@@ -22,9 +22,10 @@ MANY_CAUSES = {
 }
 
 
-def test_lone_surrogate_keeps_log_lines_valid(run):
-    function, logged = run("actions"), {"do": "log", "n": {HALF: HALF}}
-    invocation = {"payload": logged, "invocationId": HALF, "correlationId": HALF, "metadata": {HALF: HALF}}
+def test_lone_surrogate_keeps_log_lines_valid(run, language):
+    data = {} if language == "go" else {HALF: HALF}  # Go rejects such data.
+    function, logged = run("actions"), {"do": "log", "n": data}
+    invocation = {"payload": logged, "invocationId": HALF, "correlationId": HALF, "metadata": data}
     replies = [
         function.send(logged),
         function.send({"do": HALF}),

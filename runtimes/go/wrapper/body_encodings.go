@@ -10,11 +10,13 @@ import (
 	"io"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf16"
+	"unicode/utf8"
 )
 
-// Decodes bodies that are compressed with gzip or use a charset other than UTF-8. No I/O.
+// Decodes text, and bodies that are compressed with gzip. No I/O.
 
 var (
 	charsetName = regexp.MustCompile(`(?i)charset\s*=\s*["']?([\w.:-]+)`)
@@ -48,15 +50,19 @@ func decompress(body []byte, encoding string) ([]byte, error) {
 	return data, nil
 }
 
-// decodeCharset decodes a body with the charset of its content type. The standard library supports few charsets.
-func decodeCharset(body []byte, contentType string) (string, error) {
-	match := charsetName.FindStringSubmatch(contentType)
-	if match == nil {
-		return "", invalidEventf("content type '%s': the body is not UTF-8; specify a charset, as in text/csv; "+
-			"charset=windows-1252", contentType)
+// decodeText decodes a body with the charset of its content type, by default UTF-8. It returns the bytes if that is
+// impossible. The standard library supports few charsets.
+func decodeText(body []byte, contentType string) any {
+	charset := "utf-8"
+	if match := charsetName.FindStringSubmatch(contentType); match != nil {
+		charset = strings.ToLower(match[1])
 	}
-	switch strings.ToLower(match[1]) {
-	case "windows-1252", "cp1252", "iso-8859-1", "latin1", "us-ascii":
+	switch charset {
+	case "utf-8", "utf8", "us-ascii":
+		if utf8.Valid(body) {
+			return string(body)
+		}
+	case "windows-1252", "cp1252", "iso-8859-1", "latin1":
 		text := make([]rune, len(body))
 		for index, octet := range body {
 			text[index] = rune(octet)
@@ -64,15 +70,17 @@ func decodeCharset(body []byte, contentType string) (string, error) {
 				text[index] = windows1252[octet-0x80]
 			}
 		}
-		return string(text), nil
+		return string(text)
 	case "utf-16", "utf-16le", "utf-16be":
-		return fromUTF16(body, strings.EqualFold(match[1], "utf-16be")), nil
+		if text, isValid := fromUTF16(body, charset == "utf-16be"); isValid {
+			return text
+		}
 	}
-	return "", invalidEventf("content type '%s': the body is not UTF-8 and cannot be decoded as %s", contentType, match[1])
+	return body
 }
 
 // fromUTF16 decodes UTF-16. A byte order mark sets the byte order and is removed.
-func fromUTF16(body []byte, isBigEndian bool) string {
+func fromUTF16(body []byte, isBigEndian bool) (text string, isValid bool) {
 	if bytes.HasPrefix(body, []byte{0xfe, 0xff}) || bytes.HasPrefix(body, []byte{0xff, 0xfe}) {
 		isBigEndian, body = body[0] == 0xfe, body[2:]
 	}
@@ -84,5 +92,6 @@ func fromUTF16(body []byte, isBigEndian bool) string {
 		}
 		units[index] = high<<8 | low
 	}
-	return string(utf16.Decode(units))
+	runes := utf16.Decode(units)
+	return string(runes), len(body)%2 == 0 && slices.Equal(utf16.Encode(runes), units)
 }

@@ -81,14 +81,18 @@ type event struct {
 
 func (e *event) attribute(name string) string { return e.attributes[name] }
 
-// forLogging returns the attributes that could be read from a rejected request, for the log.
-func (e *event) forLogging() *event {
+// asRejected returns what could be read from a rejected request, so that the response and the log name the sender's event.
+func (e *event) asRejected() *event {
 	attributes := map[string]string{}
 	if e != nil {
 		maps.Copy(attributes, e.attributes)
 	}
 	attributes["id"] = cmp.Or(attributes["id"], newID())
-	return &event{attributes: attributes}
+	rejected := &event{attributes: attributes}
+	if attributes["type"] == startType {
+		_ = rejected.restore() // it restores as much as is valid
+	}
+	return rejected
 }
 
 // decode decodes a request. The error is an *invalidEvent.
@@ -168,10 +172,10 @@ func isObject(body []byte) bool {
 
 // setData stores a body as the event's data: JSON, text or bytes, depending on the media type.
 func (e *event) setData(body []byte, mediaType, contentType string) error {
-	isText := strings.HasPrefix(mediaType, "text/") && isBytes(mediaType)
+	if body == nil {
+		body = []byte{} // nil would be encoded as null
+	}
 	switch {
-	case len(body) == 0:
-		return nil
 	case mediaType == jsonData || isJSON(mediaType):
 		if body = bytes.TrimPrefix(body, byteOrderMark); len(body) == 0 {
 			return nil
@@ -181,14 +185,10 @@ func (e *event) setData(body []byte, mediaType, contentType string) error {
 		}
 		e.data = body
 		return nil
-	case isText && !utf8.Valid(body):
-		text, err := decodeCharset(body, contentType)
-		if err != nil {
-			return err
-		}
-		e.content = text
-	case isText:
-		e.content = string(body)
+	case len(body) == 0 && (!isBytes(mediaType) || isFormType(mediaType)): // as from curl -d ''
+		return nil
+	case strings.HasPrefix(mediaType, "text/") && isBytes(mediaType):
+		e.content = decodeText(body, contentType)
 	case isBytes(mediaType):
 		e.content = body
 	default:
@@ -205,10 +205,10 @@ func isJSON(mediaType string) bool {
 	return consistsOf(kind, mediaName+"+") && (subtype == "json" || hasSuffix && consistsOf(format, mediaName))
 }
 
-// isBytes reports whether a media type reaches the handler as bytes. Forms and missing types are rejected.
+// isBytes reports whether a media type can reach the handler as bytes. Missing types are rejected.
 func isBytes(mediaType string) bool {
 	kind, subtype, _ := strings.Cut(mediaType, "/")
-	return kind != "" && subtype != "" && !isFormType(mediaType)
+	return kind != "" && subtype != ""
 }
 
 func isFormType(mediaType string) bool {
@@ -265,8 +265,8 @@ func (e *event) setMetadata(raw json.RawMessage) error {
 	if raw == nil {
 		return nil
 	}
-	if json.Unmarshal(raw, &e.metadata) != nil {
-		return invalidEventf("metadata must be a JSON object")
+	if err := unmarshalExactly(raw, &e.metadata); err != nil {
+		return invalidEventf("metadata must be a JSON object: %v", err)
 	}
 	value := e.metadata["deadlineAt"]
 	if value == nil {

@@ -18,9 +18,9 @@ import (
 //  2. The event's data is decoded into the argument's type: map[string]any, a struct, a slice, string, any or
 //     json.RawMessage. Without data the argument is the zero value, or an empty map. A []byte receives a string
 //     decoded from base64, as in encoding/json, and any other value as JSON.
-//  3. The CloudEvents SDK's event type receives the full event instead. So does a struct with the JSON fields `source`,
-//     `type` and `data`, unless the data itself has all three. If HANDLER_EVENT is `mixed` or unset, such a struct always
-//     receives the full event, as does any json.Unmarshaler named Event. Functions older than that variable rely on this.
+//  3. The CloudEvents SDK's event type receives the full event instead. So does a struct with the JSON field
+//     `specversion`. If HANDLER_EVENT is `mixed` or unset, a struct with the fields `source`, `type` and `data` does too,
+//     as does any json.Unmarshaler named Event. Functions older than that variable rely on this.
 //  4. The handler returns a result, an error, both (the error last) or nothing.
 
 const signatureHint = "write `func Handler(event map[string]any) (map[string]any, error)` " +
@@ -67,12 +67,8 @@ func adaptHandler(handler any, mixed bool) (function, error) {
 		return nil, fmt.Errorf("%s: %s", problem, signatureHint)
 	}
 	decode := decodeData
-	switch {
-	case eventIndex < 0:
-	case isCloudEvent(typ.In(eventIndex)), mixed && isUnmarshalerEvent(typ.In(eventIndex)), mixed && resemblesEvent(typ.In(eventIndex)):
+	if eventIndex >= 0 && takesFullEvent(typ.In(eventIndex), mixed) {
 		decode = decodeFullEvent
-	case resemblesEvent(typ.In(eventIndex)):
-		decode = decodeDataOrEvent
 	}
 	return func(c *invocation) (func() (any, error), error) {
 		arguments := make([]reflect.Value, typ.NumIn())
@@ -147,14 +143,14 @@ func decodeData(event *event, target any) error {
 			*target = fmt.Sprintf("%s", event.content)
 			return nil
 		case *[]byte:
-			*target = fmt.Appendf(nil, "%s", event.content)
+			*target = fmt.Appendf([]byte{}, "%s", event.content)
 			return nil
 		}
 	}
 	if plain, isBytes := target.(*[]byte); isBytes && !bytes.HasPrefix(bytes.TrimSpace(event.data), []byte(`"`)) {
 		target = (*json.RawMessage)(plain)
 	}
-	err := json.Unmarshal(event.data, target)
+	err := unmarshalExactly(event.data, target)
 	var syntax *json.SyntaxError
 	switch {
 	case err == nil:
@@ -167,15 +163,6 @@ func decodeData(event *event, target any) error {
 		value.Set(reflect.MakeMap(value.Type()))
 	}
 	return nil
-}
-
-// decodeDataOrEvent decodes the data if it looks like an event, and the full event otherwise.
-func decodeDataOrEvent(event *event, target any) error {
-	var names struct{ Source, Type, Data json.RawMessage }
-	if json.Unmarshal(event.data, &names) == nil && names.Source != nil && names.Type != nil && names.Data != nil {
-		return decodeData(event, target)
-	}
-	return decodeFullEvent(event, target)
 }
 
 func decodeFullEvent(event *event, target any) error {
@@ -193,7 +180,7 @@ func decodeFullEvent(event *event, target any) error {
 	document[name] = event.data
 	raw, err := json.Marshal(document)
 	if err == nil {
-		err = json.Unmarshal(raw, target)
+		err = unmarshalExactly(raw, target)
 	}
 	if err != nil {
 		return &mismatch{err}
@@ -201,28 +188,35 @@ func decodeFullEvent(event *event, target any) error {
 	return nil
 }
 
+func takesFullEvent(typ reflect.Type, mixed bool) bool {
+	names := fieldNames(typ)
+	return isCloudEvent(typ) || names["specversion"] ||
+		mixed && (isUnmarshalerEvent(typ) || names["source"] && names["type"] && names["data"])
+}
+
 // isCloudEvent reports whether typ is the CloudEvents SDK's event type or a pointer to it.
 func isCloudEvent(typ reflect.Type) bool {
 	return typ.Implements(cloudEventType) || reflect.PointerTo(typ).Implements(cloudEventType)
 }
 
-func resemblesEvent(typ reflect.Type) bool {
+// fieldNames returns the JSON names of a struct's fields, in lower case.
+func fieldNames(typ reflect.Type) map[string]bool {
 	if typ.Kind() == reflect.Pointer {
 		typ = typ.Elem()
 	}
 	if typ.Kind() != reflect.Struct {
-		return false
+		return nil
 	}
-	fieldNames := map[string]bool{}
+	names := map[string]bool{}
 	for index := range typ.NumField() {
 		field := typ.Field(index)
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		if name == "" {
 			name = field.Name
 		}
-		fieldNames[strings.ToLower(name)] = true
+		names[strings.ToLower(name)] = true
 	}
-	return fieldNames["source"] && fieldNames["type"] && fieldNames["data"]
+	return names
 }
 
 // isUnmarshalerEvent reports whether typ is named Event and implements json.Unmarshaler.

@@ -186,7 +186,7 @@ func runHandler(callHandler func() (any, error)) (out outcome) {
 	if raw, isBytes := value.([]byte); isBytes && raw != nil {
 		value = binaryResult{200, raw, true}
 	}
-	result, err := toJSON(value)
+	result, err := toWholeJSON(value)
 	if err != nil {
 		return outcome{failure: resultNotJSON(invalidValuePath(value), err)}
 	}

@@ -90,7 +90,7 @@ func run(start func(port int) (Application, error)) int {
 	if settings.web {
 		application = applicationOf(handler)
 	}
-	if application != nil {
+	if settings.isApplication = application != nil; settings.isApplication {
 		adapted = adaptApplication(application)
 	} else if adapted, err = adaptHandler(handler, settings.mixedEvent); err != nil {
 		return logFatal(exitPermanentFailure, settings.handler+" "+err.Error())

@@ -51,7 +51,7 @@ func (c *invocation) emit(eventType string, data any, attributes ...string) erro
 		return &emitError{message: fmt.Sprintf("the attribute %s of the event %s has no value", attributes[len(attributes)-1], eventType)}
 	}
 	fields := c.eventFields(eventType, data, attributes)
-	body, err := toJSON(fields)
+	body, err := toWholeJSON(fields)
 	switch {
 	case err != nil:
 		reason := strings.TrimPrefix(err.Error(), "json: ")

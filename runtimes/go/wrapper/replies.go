@@ -52,7 +52,11 @@ func buildReply(c *invocation, out outcome, memoryUsedMB float64, debug bool) *r
 	if out.failure != nil {
 		body = appendError(body, out.failure, debug)
 	} else {
-		body = appendResult(body, out.result)
+		returned := asWrapped(out.result)
+		body = appendResult(body, out.result, returned)
+		if returned != nil && !c.settings.isApplication {
+			resp.set("Knative-Lambda-Returned-Response", "true") // for a durable run's `context.invoke`
+		}
 		if containsEvents(out.result) {
 			resp.set("Ce-Holdsevents", "true")
 		}
@@ -81,9 +85,9 @@ func appendError(body []byte, failure *failure, debug bool) []byte {
 }
 
 // appendResult wraps a result as statusCode and body, unless the handler already did.
-func appendResult(body, result []byte) []byte {
-	if wrapped := asWrapped(result); wrapped != nil {
-		return append(append(body, `,"result":`...), wrapped...)
+func appendResult(body, result, returned []byte) []byte {
+	if returned != nil {
+		return append(append(body, `,"result":`...), returned...)
 	}
 	body = append(append(body, `,"result":{"statusCode":200,"body":`...), result...)
 	return append(body, '}')

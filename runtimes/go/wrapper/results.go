@@ -87,6 +87,6 @@ func firstInvalidChild(value reflect.Value) (name string, child reflect.Value) {
 }
 
 func isSerializable(value reflect.Value) bool {
-	_, err := json.Marshal(value.Interface())
+	_, err := toWholeJSON(addressOrValue(value))
 	return err == nil
 }

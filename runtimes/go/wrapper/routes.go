@@ -104,7 +104,7 @@ func (a *app) handleEvent(request *request) *response {
 	received := a.tracer.receive()
 	decoded, err := decode(request.header, request.body)
 	if err != nil {
-		decoded = decoded.forLogging()
+		decoded = decoded.asRejected()
 	}
 	c := a.tracer.begin(newInvocation(&a.settings, request.header, decoded, false), received)
 	c.original = original

@@ -26,6 +26,8 @@ type settings struct {
 	level                           slog.Level
 	// web is true if HANDLER begins with `web:`, so that the function serves HTTP requests (web_routes.go).
 	web bool
+	// isApplication is true if the handler is an http.Handler, whose results the wrapper builds from its responses.
+	isApplication bool
 	// mixedEvent passes the full event, not its data, to types that look like an event (handlers.go).
 	mixedEvent bool
 	// reportContext adds the event's contextId to replies, and delivers them to the scheduler even after a failure.

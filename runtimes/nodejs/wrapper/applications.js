@@ -11,6 +11,7 @@ const { duplexPair } = require('node:stream');
 const { buffer } = require('node:stream/consumers');
 const { setImmediate: nextTurn, setTimeout: sleep } = require('node:timers/promises');
 const { UNKNOWN_ADDRESS, reportClient } = require('./clients');
+const { parse, stringifyAsSent } = require('./exact_json');
 const fetchHandlers = require('./fetch_handlers');
 const { isText } = require('./function_urls');
 const { expectsAssignedPort } = require('./listening_ports');
@@ -175,14 +176,14 @@ async function sendEventRequest(connection, data, event) {
   headers['x-forwarded-for'] = UNKNOWN_ADDRESS; // the sender of an event must not pass for localhost
   for (const name of ATTRIBUTES) if (event[name]) headers[`ce-${name}`] = quote(event[name]);
   const request = http.request({ method: 'POST', headers, createConnection: () => connection });
-  request.on('error', () => {}).end(isBytes ? data : JSON.stringify(data));
+  request.on('error', () => {}).end(isBytes ? data : stringifyAsSent(data));
   const [response] = await once(request, 'response');
   const { statusCode, headers: { 'content-type': type } } = response;
   const body = await buffer(response);
   if (statusCode >= 400) throw new EventRefused(statusCode, body);
   if (!body.length) return { statusCode, body: null };
   try {
-    if (isText(type, body)) return { statusCode, body: type.includes('json') ? JSON.parse(body) : body.toString() };
+    if (isText(type, body)) return { statusCode, body: type.includes('json') ? parse(body) : body.toString() };
   } catch {
     // the body does not match its content type
   }

@@ -1,6 +1,7 @@
 'use strict';
-// Decodes bodies that are compressed with gzip or use a charset other than UTF-8. No I/O. Loaded on first use.
+// Decodes text, and bodies that are compressed with gzip. No I/O. Loaded on first use.
 
+const { isUtf8 } = require('node:buffer');
 const { gunzipSync } = require('node:zlib');
 const { MAX_DELIVERY_BYTES } = require('./limits');
 
@@ -24,18 +25,19 @@ function decompress(body, encoding) {
   }
 }
 
-/** Decode a body with the charset of its content type. Throws on failure. */
-function decodeCharset(body, contentType) {
-  const charset = CHARSET.exec(contentType)?.[1];
-  if (!charset) throw new Error('the body is not UTF-8; specify a charset, as in text/csv; charset=windows-1252');
+/** Decode a body with the charset of its content type, by default UTF-8. Return the bytes if that is impossible. */
+function decodeText(body, contentType) {
+  const charset = CHARSET.exec(contentType)?.[1].toLowerCase() ?? 'utf-8';
+  if (['utf-8', 'utf8', 'us-ascii'].includes(charset)) return isUtf8(body) ? body.toString() : body;
   try {
-    const decoder = new TextDecoder(charset, { fatal: true });
+    const isBigEndian = charset === 'utf-16' && body[0] === 0xfe && body[1] === 0xff;
+    const decoder = new TextDecoder(isBigEndian ? 'utf-16be' : charset, { fatal: true });
     const text = decoder.decode(body);
     if (decoder.encoding !== 'windows-1252') return text;
     return text.replace(/[\x80-\x9f]/g, (character) => WINDOWS_1252[character.charCodeAt(0) - 0x80]);
   } catch {
-    throw new Error(`the body is not UTF-8 and cannot be decoded as ${charset}`);
+    return body;
   }
 }
 
-module.exports = { decodeCharset, decompress };
+module.exports = { decodeText, decompress };

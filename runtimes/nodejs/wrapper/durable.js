@@ -4,6 +4,7 @@
 // The control plane then invokes the handler repeatedly with the run's history.
 
 const { DIRECT_TYPE } = require('./events');
+const { stringifyAsSent } = require('./exact_json');
 const { quote } = require('./replies');
 
 const DIRECT_INVOCATION_ERROR = 'a durable function cannot be called directly; use `kn-lambda invoke` or send an event';
@@ -33,7 +34,7 @@ function forwardToControlPlane(context, data) {
   };
   const headers = ['Content-Type', 'application/json'];
   for (const [name, value] of Object.entries(attributes)) if (value) headers.push(`ce-${name}`, quote(value));
-  return { status: 200, headers, body: JSON.stringify(invocation) };
+  return { status: 200, headers, body: stringifyAsSent(invocation) };
 }
 
 /** Return an invocation's outcome for metrics and spans. The SDK returns a failed run as a value. */

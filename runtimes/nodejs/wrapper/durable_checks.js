@@ -10,6 +10,7 @@ const { createServer } = require('node:http');
 const { Worker, isMainThread, parentPort, workerData } = require('node:worker_threads');
 const { trackInvocation } = require('./durable_calls');
 const { redactCheckpoints, redactError } = require('./durable_errors');
+const { callWithChecks, watchConversions } = require('./durable_values');
 const { defineGlobal } = require('./publishing');
 
 const CHECKS = 'DurableExecutionChecks'; // the data key with which the control plane requests replays
@@ -23,10 +24,10 @@ const UNSUPPORTED_SDK_ERROR = 'this SDK version cannot replay without running st
  */
 function withReplayChecks(handler, wanted, code) {
   if (process.env.KNATIVE_LAMBDA_SECRETS) redactCheckpoints();
+  watchConversions();
   const call = (event, context) => {
     if (event?.[CHECKS]) return check({ calls: event[CHECKS], wanted, code }, context.signal);
-    const output = handler.call(event, context);
-    if (typeof output?.then !== 'function') return output;
+    const output = callWithChecks(() => handler.call(event, context));
     // The SDK returns a failed run as a value.
     const outputPromise = output.then((value) => (value?.Error instanceof Object ? { ...value, Error: redactError(value.Error) } : value));
     trackInvocation(event, outputPromise);
@@ -62,6 +63,7 @@ async function stopWorker(worker, exited) {
 async function replayAll({ calls, wanted, code }) {
   process.env.AWS_ENDPOINT_URL_LAMBDA = await startNullServer();
   defineGlobal(() => ({ isReplayCheck: true }));
+  watchConversions();
   const handler = await require('./handlers').load(wanted, code);
   const { Replay, isLoaded } = require('./durable_plugin');
   const timeout = new Promise((resolve) => setTimeout(resolve, PLUGIN_LOAD_TIMEOUT_MS, false));

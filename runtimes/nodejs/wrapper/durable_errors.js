@@ -44,4 +44,4 @@ function addRedactedErrors(body) {
   }
 }
 
-module.exports = { redactCheckpoints, redactError };
+module.exports = { CHECKPOINT_PATH, redactCheckpoints, redactError };

@@ -7,6 +7,7 @@
 // such an event arrives as `parser.start`, with its original attributes in the `invocation` extension.
 
 const { isUtf8 } = require('node:buffer');
+const { parse } = require('./exact_json');
 
 const DIRECT_TYPE = 'io.knative.lambda.invoke.sync';
 const DIRECT_SOURCE = 'io.knative.lambda/direct';
@@ -71,8 +72,8 @@ function isForm({ headers, body }) {
   return !('ce-specversion' in headers) && body.length > 0 && FORM_TYPE.test(headers['content-type']);
 }
 
-/** Return the attributes that can be read from a rejected request, for the log. */
-function envelopeForLogging(headers, body, newId) {
+/** Return what can be read from a rejected request, so that the response and the log name the sender's event. */
+function describeRejected(headers, body, newId) {
   let entries = Object.entries(headers).filter(([name]) => name.startsWith('ce-'));
   entries = entries.map(([name, value]) => [name.slice(3), unquote(value)]);
   if (/^application\/cloudevents\+json/i.test(headers['content-type'] ?? '')) {
@@ -83,7 +84,12 @@ function envelopeForLogging(headers, body, newId) {
     }
   }
   const attributes = Object.fromEntries(entries);
-  return { id: attributes.id || newId(), source: attributes.source ?? '', type: attributes.type ?? '', extensions: attributes };
+  const envelope = { id: attributes.id || newId(), source: attributes.source ?? '', type: attributes.type ?? '', extensions: attributes };
+  try {
+    return envelope.type === START_TYPE && attributes.invocation ? restoreInvocation({ envelope }) : { envelope };
+  } catch {
+    return { envelope };
+  }
 }
 
 /** Recover the original invocation from an event that was readdressed to reach this function. */
@@ -144,7 +150,7 @@ function decodeBinaryOrPlain(headers, mediaType, body, newId) {
     }
   }
   if (!hasAttributes) {
-    if (mediaType === 'text/plain' && body.length && isObject(data)) {
+    if (mediaType === 'text/plain' && typeof data === 'string' && isObject(data)) {
       // Browsers default to text/plain.
       throw new InvalidEvent("content type 'text/plain': the body is JSON; send it as application/json");
     }
@@ -161,26 +167,25 @@ function isText(mediaType) {
 }
 
 /** Call a function and rethrow its errors as InvalidEvent. */
-function withClientErrors(read, prefix = '') {
+function withClientErrors(read) {
   try {
     return read();
   } catch (error) {
-    throw new InvalidEvent(prefix + error.message, error.status);
+    throw new InvalidEvent(error.message, error.status);
   }
 }
 
-/** Return parsed JSON, a string or bytes, depending on the media type. */
+/** Return parsed JSON, a string or bytes, depending on the media type. Text that cannot be decoded stays bytes. */
 function decodeBody(body, mediaType, contentType) {
-  if (!body.length || JSON_TYPE.test(mediaType)) return parseJson(body);
-  if (FORM_TYPE.test(mediaType) || !MEDIA_TYPE.test(mediaType)) {
+  if (JSON_TYPE.test(mediaType)) return parseJson(body);
+  if (!body.length && (!MEDIA_TYPE.test(mediaType) || FORM_TYPE.test(mediaType))) return undefined; // as from curl -d ''
+  if (!MEDIA_TYPE.test(mediaType)) {
     throw new InvalidEvent(
       `content type '${mediaType}': the body must be JSON (application/json or application/cloudevents+json), ` +
         'text (text/plain) or binary (application/octet-stream)',
     );
   }
-  if (!mediaType.startsWith('text/')) return body;
-  if (isUtf8(body)) return body.toString('utf8');
-  return withClientErrors(() => require('./body_encodings').decodeCharset(body, contentType), `content type '${mediaType}': `);
+  return mediaType.startsWith('text/') ? require('./body_encodings').decodeText(body, contentType) : body;
 }
 
 function isObject(text) {
@@ -206,7 +211,7 @@ function decodeStructured(body) {
 function stringifyAttributes(document) {
   const attributes = new Attributes();
   for (const [name, value] of Object.entries(document)) {
-    if (typeof value === 'string' || typeof value === 'boolean' || Number.isInteger(value)) {
+    if (['string', 'boolean', 'bigint'].includes(typeof value) || Number.isInteger(value)) {
       attributes[name] = String(value);
     } else if (value !== null) {
       throw new InvalidEvent(`the attribute '${name}' must be a string, an integer or a boolean`);
@@ -244,9 +249,9 @@ function parseJson(body) {
   const text = body.toString('utf8').replace(/^\ufeff/, '');
   if (!text) return undefined;
   try {
-    return JSON.parse(text);
+    return parse(text);
   } catch (error) {
-    throw new InvalidEvent(`the body is not JSON: ${error.message}`);
+    throw new InvalidEvent(`${error instanceof SyntaxError ? 'the body is not JSON' : 'cannot decode the body'}: ${error.message}`);
   }
 }
 
@@ -267,4 +272,4 @@ function isRecord(value) {
   return value !== null && typeof value === 'object' && !Array.isArray(value);
 }
 
-module.exports = { ATTRIBUTES, DIRECT_SOURCE, DIRECT_TYPE, InvalidEvent, START_TYPE, decode, envelopeForLogging, isForm, unquote };
+module.exports = { ATTRIBUTES, DIRECT_SOURCE, DIRECT_TYPE, InvalidEvent, START_TYPE, decode, describeRejected, isForm, unquote };

@@ -6,6 +6,7 @@
 
 const { isUtf8 } = require('node:buffer');
 const { unescape } = require('node:querystring');
+const { parse } = require('./exact_json');
 
 const TEXT = /^(?:text\/|[^;]*[/+](?:json|xml|javascript|yaml)\s*(?:;|$))/i;
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
@@ -97,7 +98,7 @@ function toFormat1({ rawQueryString, requestContext }, { method, path, headers, 
 
 /** Send a handler's JSON result as the response. Throws if the result is not a valid response. */
 function writeResponse(response, result) {
-  const value = JSON.parse(result);
+  const value = parse(result);
   const fields = value?.statusCode === undefined ? { statusCode: 200, body: stringify(value) } : value;
   const [text, isEncoded] = [stringify(fields.body ?? ''), fields.isBase64Encoded === true];
   if (isEncoded && !BASE64.test(text)) throw new Error("isBase64Encoded is true, but the response body is not valid base64");

@@ -11,6 +11,7 @@
 const fs = require('node:fs');
 const path = require('node:path');
 const { App } = require('./routes');
+const { stringify } = require('./exact_json');
 const handlers = require('./handlers');
 const importTimes = require('./import_times');
 const { InvocationRecorder, readRecordingSettings } = require('./kept_calls');
@@ -48,6 +49,7 @@ async function main() {
   if (recording?.requests) require('./outgoing_requests').startRecording(() => app?.invoker.current()?.context);
   const replayPath = process.env.KNATIVE_LAMBDA_TRIAL;
   const replayer = replayPath && new (require('./outgoing_requests').RequestReplayer)(replayPath);
+  JSON.stringify = stringify; // an event may have BigInts
   let handler = await loadHandler(settings, code);
   if (settings.durable !== 'false') handler = require('./durable_checks').withReplayChecks(handler, settings.handler, code);
   process.exit = rejectExit;

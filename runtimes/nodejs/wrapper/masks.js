@@ -2,6 +2,7 @@
 // Removes the values of named fields from an invocation before it is stored, as runtimes/python/wrapper/masks.py does.
 // Pure, and linear in time.
 
+const { parse, stringifyAsSent } = require('./exact_json');
 const { Replacer } = require('./text_search');
 
 const MASKED = 'masked';
@@ -61,7 +62,7 @@ class Mask {
   /** Remember them from a string, if that is JSON. */
   collectFromJson(text, nesting) {
     try {
-      this.collect(JSON.parse(text), false, nesting);
+      this.collect(parse(text), false, nesting);
     } catch {
       // it has no fields
     }
@@ -70,7 +71,7 @@ class Mask {
   /** Mask a body in place. Remove it if it is not JSON and field names are configured. */
   applyToBody(holder, key) {
     try {
-      holder[key] = JSON.stringify(this.apply(JSON.parse(holder[key]), false, 0));
+      holder[key] = stringifyAsSent(this.apply(parse(holder[key]), false, 0));
     } catch {
       if (this.#names.size) delete holder[key];
       else if (typeof holder[key] === 'string') holder[key] = this.#replace(holder[key]);
@@ -84,7 +85,7 @@ class Mask {
       return mayBeJson(value) ? this.#applyToJson(value, nesting) : this.#replace(value);
     }
     if (Array.isArray(value)) return value.map((item) => this.apply(item, isMasked, nesting));
-    if (typeof value !== 'object' || !value) return isMasked && typeof value === 'number' ? 0 : value;
+    if (typeof value !== 'object' || !value) return isMasked && (typeof value === 'number' || typeof value === 'bigint') ? 0 : value;
     const keys = Object.keys(value);
     let hasMaskedKey = false;
     for (let index = 0; index < keys.length; index++) {
@@ -105,9 +106,9 @@ class Mask {
   #applyToJson(text, nesting) {
     if (nesting === MAX_NESTING || this.#values.has(text)) return MASKED;
     try {
-      const inner = JSON.parse(text);
-      const before = JSON.stringify(inner);
-      const maskedJson = JSON.stringify(this.apply(inner, false, nesting + 1));
+      const inner = parse(text);
+      const before = stringifyAsSent(inner);
+      const maskedJson = stringifyAsSent(this.apply(inner, false, nesting + 1));
       return maskedJson === before ? text : maskedJson;
     } catch (error) {
       return error instanceof SyntaxError ? this.#replace(text) : MASKED; // else it is too deep for the stack

@@ -3,6 +3,7 @@
 
 const { randomUUID } = require('node:crypto');
 const { DIRECT_TYPE } = require('./events');
+const { parse, stringifyAsSent } = require('./exact_json');
 const { quoted } = require('./logs');
 
 const PREFIX = 'io.knative.lambda.response.';
@@ -10,11 +11,12 @@ const SCHEMAS = `io.knative.lambda:/schemas/${PREFIX}`; // served by the control
 const RESULT_FIELDS = new Set(['statusCode', 'body', 'headers', 'multiValueHeaders', 'cookies', 'isBase64Encoded']);
 
 /** Build an invocation's reply: { status, headers, body }. It includes an error's stack only if `debug` is set. */
-function buildReply(context, outcome, memoryUsedMb, debug) {
+function buildReply(context, outcome, memoryUsedMb, debug, isApplication) {
   const { failure } = outcome;
   const kind = failure ? (failure.status === 504 ? 'timeout' : 'error') : 'success';
   const status = failure ? statusOf(failure, context) : 200;
-  const middle = failure ? `"error":${errorOf(failure, debug)}` : `"result":${wrapResult(outcome.result)}`;
+  const returned = !failure && asResponse(outcome.result);
+  const middle = failure ? `"error":${errorOf(failure, debug)}` : `"result":${returned || `{"statusCode":200,"body":${outcome.result}}`}`;
   const body =
     `{"functionName":${quoted(context.functionName)},"namespace":${quoted(context.functionNamespace)}` +
     `,"invocationId":${quoted(context.invocationId)},"correlationId":${quoted(context.correlationId)}` +
@@ -22,6 +24,7 @@ function buildReply(context, outcome, memoryUsedMb, debug) {
     `,"memoryUsedMb":${memoryUsedMb}}}`;
   const headers = headersOf(context, kind, status);
   if (!failure && containsEvents(outcome.result)) headers.push('ce-holdsevents', 'true');
+  if (returned && !isApplication) headers.push('Knative-Lambda-Returned-Response', 'true'); // for `context.invoke`
   return { status, headers, body };
 }
 
@@ -39,16 +42,16 @@ function errorOf({ code, message, retryable, stack }, debug) {
   return JSON.stringify({ code, message, retryable, stack: debug && stack ? stack : undefined });
 }
 
-/** Wrap a result as statusCode and body. If the handler already did, drop its null fields instead. */
-function wrapResult(text) {
+/** Return a result that has a statusCode and a body, without its null fields. Return '' for any other. */
+function asResponse(text) {
   if (text[0] === '{' && text.includes('"statusCode"')) {
-    const value = JSON.parse(text);
+    const value = parse(text);
     if (Number.isInteger(value.statusCode) && Object.keys(value).every((key) => RESULT_FIELDS.has(key))) {
       const entries = Object.entries(value).filter(([name, field]) => field !== null || name === 'body');
-      return entries.length === Object.keys(value).length ? text : JSON.stringify(Object.fromEntries(entries));
+      return entries.length === Object.keys(value).length ? text : stringifyAsSent(Object.fromEntries(entries));
     }
   }
-  return `{"statusCode":200,"body":${text}}`;
+  return '';
 }
 
 /** Return whether a result is an event or a list of events, which the platform publishes to the Broker. */

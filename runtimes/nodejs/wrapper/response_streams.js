@@ -6,6 +6,7 @@
 const { isUtf8 } = require('node:buffer');
 const { Writable } = require('node:stream');
 const { finished } = require('node:stream/promises');
+const { parse } = require('./exact_json');
 const { setHead } = require('./function_urls');
 
 /** The HTTP responses of web requests, by invocation context. */
@@ -55,7 +56,7 @@ class ResponseStream extends Writable {
     const statusCode = this.head?.statusCode ?? 200;
     if (!isUtf8(body)) return { statusCode, body: body.toString('base64'), isBase64Encoded: true };
     try {
-      return { statusCode, body: JSON.parse(body) };
+      return { statusCode, body: parse(body) };
     } catch {
       return { statusCode, body: body.toString() };
     }

@@ -2,7 +2,9 @@
 // Serializes handler results to JSON, or returns a failure that names the value that cannot be serialized.
 
 const { Stream } = require('node:stream');
+const { isUtf8 } = require('node:buffer');
 const { DIRECT_SOURCE } = require('./events');
+const { parse, stringify } = require('./exact_json');
 const failures = require('./call_failures');
 const { MAX_RESULT_BYTES } = require('./limits');
 
@@ -27,19 +29,15 @@ function outcomeOf(value, isLegacy = false) {
 function serialize(value, isLegacy = false) {
   try {
     const json = stringify(value === undefined ? null : value);
-    return { json, fault: json === undefined || SUSPECT.test(json) ? findInvalidValue(value, isLegacy) : '' };
+    return { json, fault: findLoss(value, json, isLegacy) };
   } catch (error) {
     return { fault: reasonOf(value, isLegacy, error) || 'it cannot be converted' };
   }
 }
 
-/** Write a BigInt as a decimal string, which loses no digit. A replacer is slow, so only a second attempt has one. */
-function stringify(value) {
-  try {
-    return JSON.stringify(value);
-  } catch {
-    return JSON.stringify(value, (key, item) => (typeof item === 'bigint' ? String(item) : item));
-  }
+/** Describe what a value's JSON has lost, or return ''. */
+function findLoss(value, json, isLegacy = false) {
+  return json === undefined || SUSPECT.test(json) ? findInvalidValue(value, isLegacy) : '';
 }
 
 function notJsonOutcome(reason) {
@@ -67,7 +65,7 @@ function findInvalidValue(original, isLegacy, path = '', key = '', ancestors = [
   const keys = Object.keys(value);
   if (isLegacy ? !keys.length && LEGACY_REJECTED_TAGS.test(tagOf(value)) : losesContent(original, value, keys)) return describe(nameOf(original));
   for (const childKey of keys) {
-    const step = Array.isArray(value) ? `[${childKey}]` : /^[\w$]+$/.test(childKey) ? `.${childKey}` : `[${JSON.stringify(childKey)}]`;
+    const step = Array.isArray(value) ? `[${childKey}]` : /^[\w$]+$/.test(childKey) ? `.${childKey}` : `[${stringify(childKey)}]`;
     const fault = findInvalidValue(value[childKey], isLegacy, path + step, childKey, [...ancestors, value]);
     if (fault) return fault;
   }
@@ -77,7 +75,7 @@ function findInvalidValue(original, isLegacy, path = '', key = '', ancestors = [
 /** Return whether JSON would lose an object's content: bytes, streams, and objects with only methods and getters. */
 function losesContent(original, value, keys) {
   if (ArrayBuffer.isView(original) || value instanceof Stream) return true;
-  if (keys.length || Array.isArray(value) || JSON.stringify(value) !== '{}') return false;
+  if (keys.length || Array.isArray(value) || stringify(value) !== '{}') return false;
   return tagOf(value) !== 'Object' || hasGetters(Object.getPrototypeOf(value));
 }
 
@@ -124,9 +122,9 @@ async function resultFromResponse(response) {
 
 function bodyOf(bytes, type) {
   if (!bytes.length) return { body: null };
-  if (JSON_TYPE.test(type)) return { body: JSON.parse(bytes.toString()) };
-  if (TEXT_TYPE.test(type)) return { body: bytes.toString() };
+  if (isUtf8(bytes) && JSON_TYPE.test(type)) return { body: parse(bytes.toString()) };
+  if (isUtf8(bytes) && TEXT_TYPE.test(type)) return { body: bytes.toString() };
   return { body: bytes.toString('base64'), isBase64Encoded: true };
 }
 
-module.exports = { STALE_FETCH_HEADERS, enforceSizeLimit, outcomeOf, resultFromResponse, serialize };
+module.exports = { STALE_FETCH_HEADERS, enforceSizeLimit, findLoss, outcomeOf, resultFromResponse, serialize };

@@ -5,7 +5,7 @@ const { randomUUID } = require('node:crypto');
 const { Context, correlationId, parseTrace } = require('./context');
 const durable = require('./durable');
 const { createVerifier } = require('./durable_calls');
-const { DIRECT_SOURCE, InvalidEvent, decode, envelopeForLogging, isForm } = require('./events');
+const { DIRECT_SOURCE, InvalidEvent, decode, describeRejected, isForm } = require('./events');
 const failures = require('./call_failures');
 const { Invoker } = require('./invoker');
 const logs = require('./logs');
@@ -125,7 +125,7 @@ class App {
       invocation = decode(headers, body, randomUUID);
     } catch (error) {
       if (!(error instanceof InvalidEvent)) throw error;
-      const rejected = { envelope: envelopeForLogging(headers, body, randomUUID) };
+      const rejected = describeRejected(headers, body, randomUUID);
       this.#reject(this.createContext(headers, rejected, false), failures.invalidRequest(error.message, error.status), send);
       return;
     }
@@ -205,7 +205,7 @@ class App {
 
   #respond(context, outcome, send) {
     const recorded = logOutcome(context, outcome);
-    const response = buildReply(context, outcome, memoryMb(), this.#settings.logLevel === 'debug');
+    const response = buildReply(context, outcome, memoryMb(), this.#settings.logLevel === 'debug', this.handler.isApplication);
     context.recording?.finish();
     if (recorded) recorded.then(() => send(response));
     else send(response);

@@ -47,6 +47,7 @@ class EventRefused(Exception):
 class Application(Handler):
     """A handler whose function takes an Exchange. It is invoked with an Exchange or event data."""
 
+    is_application = True
     lifespan: "Asgi | None" = None
     supports_websockets = False
     """Only a custom server does, because the wrapper parses no frames."""

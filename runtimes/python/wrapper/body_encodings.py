@@ -1,4 +1,4 @@
-"""Decodes bodies that are gzip-compressed or not UTF-8.
+"""Decodes text, and bodies that are gzip-compressed.
 
 This module has no side effects. It is imported lazily, because such bodies are rare.
 """
@@ -12,8 +12,8 @@ from .limits import MAX_DELIVERY_BYTES
 _GZIP_WBITS = 31
 """The `wbits` value that selects the gzip format in zlib."""
 _CHARSET = re.compile(r"""charset\s*=\s*["']?([\w.:-]+)""", re.IGNORECASE)
-_CHARSET_ALIASES = {"ascii": "cp1252", "iso8859-1": "cp1252"}
-"""Web clients use these names for windows-1252."""
+_SUPERSETS = {"ascii": "utf-8", "iso8859-1": "cp1252"}
+"""Clients use these names for the larger charsets."""
 
 
 def decompress(body: bytes, encoding: str) -> bytes:
@@ -36,13 +36,11 @@ def decompress(body: bytes, encoding: str) -> bytes:
     return data
 
 
-def decode_charset(body: bytes, content_type: str) -> str:
-    """Decode a body with the charset in its content type. Raises ValueError."""
+def decode_text(body: bytes, content_type: str) -> str | bytes:
+    """Decode a body with the charset in its content type, by default UTF-8. Otherwise return its bytes."""
     match = _CHARSET.search(content_type)
-    if not match:
-        raise ValueError("the body is not UTF-8; specify a charset, as in text/csv; charset=windows-1252")
     try:
-        charset = codecs.lookup(match[1]).name
-        return body.decode(_CHARSET_ALIASES.get(charset, charset))
-    except (LookupError, UnicodeError) as error:
-        raise ValueError(f"the body is not UTF-8 and cannot be decoded as {match[1]}") from error
+        charset = codecs.lookup(match[1]).name if match else "utf-8"
+        return body.decode(_SUPERSETS.get(charset, charset))
+    except (LookupError, UnicodeError):
+        return body

@@ -129,24 +129,34 @@ def is_form(headers: Mapping[str, str], body: bytes) -> bool:
     return _FORM_TYPE.match(headers.get("content-type", "")) is not None
 
 
-def envelope_for_logging(headers: Mapping[str, str], body: bytes, *, new_id: Callable[[], str]) -> Envelope:
-    """Return the readable attributes of a rejected request's event, for the log."""
+def describe_rejected(headers: Mapping[str, str], body: bytes, *, new_id: Callable[[], str]) -> Invocation:
+    """Return what is readable in a rejected request, so that the response names the sender's event."""
     attributes = {name[3:]: unquote(value) for name, value in headers.items() if name.startswith("ce-")}
     if headers.get("content-type", "").lower().startswith("application/cloudevents+json"):
         with contextlib.suppress(InvalidEvent):
             document = _parse_json(body)
             items = document.items() if isinstance(document, dict) else ()
             attributes = {name: value for name, value in items if isinstance(value, str)}
-    return Envelope(
+    envelope = Envelope(
         attributes.get("id") or new_id(),
         attributes.get("source", ""),
         attributes.get("type", ""),
         extensions=attributes,
     )
+    if envelope.type == START_TYPE and "invocation" in attributes:
+        with contextlib.suppress(InvalidEvent):
+            envelope = _restore_attributes(envelope)[0]
+            return _restore_invocation(envelope, None)
+    return Invocation(envelope, None)
 
 
 def _restore_invocation(envelope: Envelope, payload: Any) -> Invocation:
     """Restore the original invocation from a `parser.start` that was used to route it."""
+    envelope, original = _restore_attributes(envelope)
+    return _unwrap_payload(envelope, {**original, "payload": payload})
+
+
+def _restore_attributes(envelope: Envelope) -> tuple[Envelope, dict[str, Any]]:
     original = _parse_json(envelope.extensions["invocation"].encode(errors="backslashreplace"))
     if not isinstance(original, dict):
         raise InvalidEvent("the invocation attribute must be a JSON object")
@@ -156,7 +166,7 @@ def _restore_invocation(envelope: Envelope, payload: Any) -> Invocation:
     # Set for an event from a subscription. It is null if that event had no subject.
     if "subject" in original:
         attributes["subject"] = original["subject"] if isinstance(original["subject"], str) else None
-    return _unwrap_payload(envelope._replace(**attributes), {**original, "payload": payload})
+    return envelope._replace(**attributes), original
 
 
 def _unwrap_payload(envelope: Envelope, data: Mapping[str, Any]) -> Invocation:
@@ -198,7 +208,7 @@ def _decode_binary_or_plain(
         content_type = media_type or "application/json"
         envelope = Envelope(new_id(), DIRECT_SOURCE, DIRECT_TYPE, datacontenttype=content_type)
         data = _decode_body(body, media_type, headers.get("content-type", ""))
-        if body and media_type == "text/plain" and _is_object(data):  # The default content type of browsers.
+        if media_type == "text/plain" and isinstance(data, str) and _is_object(data):  # Browsers' default.
             raise InvalidEvent("content type 'text/plain': the body is JSON; send it as application/json")
         return envelope, data
     if media_type:
@@ -225,23 +235,20 @@ def _decompress(body: bytes, encoding: str) -> bytes:
 
 def _decode_body(body: bytes, media_type: str, content_type: str) -> Any:
     """Return the parsed JSON, a string, or the raw bytes, depending on the media type."""
-    if not body or media_type == "application/json" or _JSON_TYPE.fullmatch(media_type):
+    if media_type == "application/json" or _JSON_TYPE.fullmatch(media_type):
         return _parse_json(body)
-    if _FORM_TYPE.match(media_type) or not _MEDIA_TYPE.fullmatch(media_type):
+    if not body and (_FORM_TYPE.match(media_type) or not _MEDIA_TYPE.fullmatch(media_type)):
+        return None  # As from `curl -d ''`.
+    if not _MEDIA_TYPE.fullmatch(media_type):
         raise InvalidEvent(
             f"content type {media_type!r}: the body must be JSON (application/json or "
             "application/cloudevents+json), text (text/plain) or binary (application/octet-stream)"
         )
     if not media_type.startswith("text/"):
         return body
-    try:
-        return body.decode()
-    except UnicodeDecodeError:
-        from .body_encodings import decode_charset
-    try:
-        return decode_charset(body, content_type)
-    except ValueError as error:
-        raise InvalidEvent(f"content type {media_type!r}: {error}") from error
+    from .body_encodings import decode_text
+
+    return decode_text(body, content_type)
 
 
 def _is_object(text: str) -> bool:

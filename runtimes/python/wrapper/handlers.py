@@ -40,7 +40,7 @@ _HANDLER_FLAG_HINT = "deploy with `--handler module.function` (spec.runtime.hand
 _COMPLEX_SIGNATURE_FLAGS = 0x04 | 0x08 | 0x20 | 0x200
 """Flags of a code object: `*args`, `**kwargs` and the two kinds of generators."""
 _PROJECT = "_project"
-"""Package name for a project folder that is itself a package. Its real name is unknown here."""
+"""Package name for a project folder that is itself a package. See `preload/_project.py`."""
 _log = logging.getLogger("wrapper.handlers")
 
 
@@ -55,6 +55,11 @@ class Handler(NamedTuple):
     """The resolved name, as `module.function`."""
     function: Callable[..., Any]
     takes_context: bool
+
+    @property
+    def is_application(self) -> bool:
+        """Whether it is a web application, whose results the wrapper builds from its responses."""
+        return False
 
     def __call__(self, data: Any, context: Context) -> Any:
         """Call the function with the arguments that it accepts. The result may be awaitable."""
@@ -143,7 +148,7 @@ def _import(name: str, folder: str | None) -> ModuleType:
     first = name.partition(".")[0]
     try:
         if folder and _imports_beyond_top_level(name, folder):
-            _make_package(folder)
+            os.environ["KNATIVE_LAMBDA_PACKAGE_FOLDER"] = folder
             return importlib.import_module(f"{_PROJECT}.{name}")
         if folder and (sys.path[0] == folder or first in sys.stdlib_module_names):
             _import_file(first, _module_file(first, folder))
@@ -162,13 +167,6 @@ def _imports_beyond_top_level(name: str, folder: str) -> bool:
     with open(_module_file(name, folder) or os.devnull, "rb") as file:
         imports = [line[5:] for line in file if line.startswith(b"from .")]
     return any(len(line) - len(line.lstrip(b".")) > name.count(".") for line in imports)
-
-
-def _make_package(folder: str) -> None:
-    sys.modules[_PROJECT] = package = ModuleType(_PROJECT)
-    package.__path__ = [folder]
-    if init_file := _module_file("", folder):
-        _import_file(_PROJECT, init_file)
 
 
 def _import_file(name: str, path: str | None) -> None:

@@ -142,13 +142,12 @@ def _serve(
 ) -> int:
     tracer = _create_tracer(settings) if is_tracing_enabled(os.environ) else None
     main_thread = MainThread()
-    routes, is_application = App, False
+    routes = App
     if settings.web:
-        from .applications import Application  # Imported lazily.
-        from .web_routes import WebApp
+        from .web_routes import WebApp  # Imported lazily.
 
-        routes, is_application = WebApp, isinstance(handler, Application)
-    guard = Guard(settings, os.environ, is_application=is_application)
+        routes = WebApp
+    guard = Guard(settings, os.environ, is_application=handler.is_application)
     app = routes(
         settings,
         handler,

@@ -20,14 +20,18 @@ _RESULT_KEYS = frozenset(("statusCode", "body", "headers", "multiValueHeaders", 
 """The fields of a result in the HTTP gateway format."""
 CONTAINS_EVENTS_HEADER = "ce-holdsevents: true"
 """Marks replies whose body is an event, or a list of events."""
+RETURNED_RESPONSE_HEADER = "Knative-Lambda-Returned-Response: true"
+"""Marks replies whose status the handler itself has returned, so that `context.invoke` returns it too."""
 _PLAIN = re.compile(r"[!#$&-~]*")
 _UNESCAPED_BYTES = frozenset(range(0x21, 0x7F)) - {0x22, 0x25}
 """Characters that are not percent-encoded in a header: printable ASCII without space, `"` and `%`."""
 
 
-def build_reply(context: Context, outcome: Outcome, *, memory_used_mb: float, debug: bool) -> Response:
+def build_reply(
+    context: Context, outcome: Outcome, *, memory_used_mb: float, debug: bool, is_application: bool
+) -> Response:
     """Build an invocation's response. An error's stack is included only if `debug` is set."""
-    has_events = False
+    marks: tuple[str, ...] = ()
     if outcome.failure is not None:
         status, kind = outcome.failure.status, "timeout" if outcome.failure.status == 504 else "error"
         if not outcome.failure.retryable and context.event.type != DIRECT_TYPE:
@@ -38,8 +42,13 @@ def build_reply(context: Context, outcome: Outcome, *, memory_used_mb: float, de
         outcome_field = f'"error":{_dump(_error(outcome.failure, debug))}'
     else:
         status, kind = 200, "success"
-        outcome_field = f'"result":{_wrap_result(outcome.result or "null")}'
-        has_events = contains_events(outcome.result or "")
+        text = outcome.result or "null"
+        returned = _as_response(text)
+        outcome_field = f'"result":{returned}' if returned else f'"result":{{"statusCode":200,"body":{text}}}'
+        if contains_events(text):
+            marks = (CONTAINS_EVENTS_HEADER,)
+        elif returned and not is_application:
+            marks = (RETURNED_RESPONSE_HEADER,)
     body = (
         f'{{"functionName":{quoted(context.function_name)},"namespace":{quoted(context.function_namespace)},'
         f'"invocationId":{quoted(context.invocation_id)},"correlationId":{quoted(context.correlation_id)},'
@@ -47,8 +56,7 @@ def build_reply(context: Context, outcome: Outcome, *, memory_used_mb: float, de
         f"{round(outcome.duration_seconds * 1000, 3)},"
         f'"coldStart":{"true" if context.cold_start else "false"},"memoryUsedMb":{memory_used_mb}}}}}'
     ).encode("utf-8", "backslashreplace")
-    headers = _headers(context, kind, status)
-    return Response(status, (*headers, CONTAINS_EVENTS_HEADER) if has_events else headers, body)
+    return Response(status, _headers(context, kind, status) + marks, body)
 
 
 def _context_id_field(context: Context) -> str:
@@ -60,17 +68,14 @@ def _error(failure: Failure, debug: bool) -> dict[str, Any]:
     return error | ({"stack": failure.stack} if debug and failure.stack else {})
 
 
-def _wrap_result(text: str) -> str:
-    """Wrap a result in statusCode and body.
-
-    A result that already has this format is not wrapped again, but its None fields are dropped.
-    """
+def _as_response(text: str) -> str:
+    """Return a result that has a statusCode and a body, without its None fields, and "" for any other."""
     if text.startswith("{") and '"statusCode"' in text:
         value = json.loads(text)
         if type(value.get("statusCode")) is int and value.keys() <= _RESULT_KEYS:
             present = {name: field for name, field in value.items() if field is not None or name == "body"}
             return text if len(present) == len(value) else _dump(present)
-    return f'{{"statusCode":200,"body":{text}}}'
+    return ""
 
 
 def contains_events(text: str) -> bool:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from . import call_failures, dead_letters, durable, logs, pending_connections, records, replies
 from .call_failures import Failure, Outcome
 from .context import Context, correlation_id, parse_trace
-from .events import DIRECT_SOURCE, InvalidEvent, Invocation, decode, envelope_for_logging, is_form, new_id
+from .events import DIRECT_SOURCE, InvalidEvent, Invocation, decode, describe_rejected, is_form, new_id
 from .handlers import Handler
 from .http11 import Request, Response
 from .invoker import Invoker
@@ -124,7 +124,7 @@ class App:
         try:
             invocation = decode(request.headers, request.body, new_id=new_id)
         except InvalidEvent as error:
-            invalid = Invocation(envelope_for_logging(request.headers, request.body, new_id=new_id), None)
+            invalid = describe_rejected(request.headers, request.body, new_id=new_id)
             return self._reject(
                 self.create_context(request, invalid, received_ns),
                 call_failures.invalid_request(str(error), error.status),
@@ -226,7 +226,13 @@ class App:
     def _respond(self, context: Context, outcome: Outcome) -> Response:
         log_outcome(context, outcome)
         debug = self._settings.log_level == "debug"
-        response = replies.build_reply(context, outcome, memory_used_mb=memory_mb(), debug=debug)
+        response = replies.build_reply(
+            context,
+            outcome,
+            memory_used_mb=memory_mb(),
+            debug=debug,
+            is_application=self.handler.is_application,
+        )
         if context.recording:
             context.recording.finish()
         return response

@@ -101,7 +101,7 @@ def handle_web_request(app: App, request: Request, connection: Connection) -> Re
             outcome = outcome._replace(failure=None)
         connection.respond_early(_complete(app, context, exchange, outcome))
 
-    is_application = isinstance(app.handler, Application)
+    is_application = app.handler.is_application
     data = exchange if is_application else function_urls.build_event(exchange, context)
     outcome = app.invoker.call(data, context, on_late, connection.is_gone)
     if outcome is None:

@@ -35,25 +35,26 @@ def test_decodes_data_into_handler_type(taking, takes, calls):
 @pytest.mark.parametrize(
     ("takes", "event", "of_bytes", "of_text"),
     [
-        ("bytes", "data", "tea\ufffd", "tea"),
-        ("text", "data", "tea\ufffd!", "tea!"),
-        ("any", "data", "[]uint8 tea\ufffd", "string tea"),
-        ("sdk", "data", "dGVh/w== in data_base64", "tea in data"),
-        ("event", "mixed", "dGVh/w==", "tea"),
+        ("bytes", "data", "teaé", "tea"),
+        ("text", "data", "teaé!", "tea!"),
+        ("any", "data", "[]uint8 teaé", "string tea"),
+        ("sdk", "data", "dGVhw6k= in data_base64", "tea in data"),
+        ("event", "mixed", "dGVhw6k=", "tea"),
     ],
 )
 def test_passes_non_json_data_unchanged(taking, takes, event, of_bytes, of_text):
     function, kind = taking(takes, event), "application/octet-stream"
-    assert function.request("POST", "/", b"tea\xff", EVENT | {"content-type": kind}).result == of_bytes
-    assert function.send_structured(data_base64="dGVh/w==", datacontenttype=kind).result == of_bytes
+    assert function.request("POST", "/", "teaé".encode(), EVENT | {"content-type": kind}).result == of_bytes
+    assert function.send_structured(data_base64="dGVhw6k=", datacontenttype=kind).result == of_bytes
     assert function.request("POST", "/", b"tea", EVENT | {"content-type": "text/plain"}).result == of_text
 
 
 @pytest.mark.parametrize("event", ["data", "mixed"])
 def test_event_shaped_types_get_whole_event(taking, event):
     similar = {"source": "shop", "type": "order", "data": "tea"}
-    results = [taking("event", event).send(data).result for data in ("tea", {"type": "green"}, similar)]
-    assert results == ["tea", {"type": "green"}, "tea" if event == "data" else similar]
+    takes = "event" if event == "mixed" else "envelope"
+    results = [taking(takes, event).send(data).result for data in ("tea", {"type": "green"}, similar)]
+    assert results == ["tea", {"type": "green"}, similar]
     assert taking("sdk", event).send(similar).result == "network.notifi.acme"
 
 

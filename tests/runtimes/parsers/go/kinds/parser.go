@@ -13,23 +13,30 @@ import (
 
 // Handler is one of many.
 var Handler = map[string]any{
-	"list":    func(event []int) (int, error) { return len(event), nil },
-	"text":    func(event string) string { return event + "!" },
-	"pointer": func(event *int) bool { return event == nil },
-	"bytes":   func(event []byte) string { return string(event) },
-	"raw":     func(event json.RawMessage) string { return string(event) },
-	"struct":  func(event struct{ Item string }) string { return event.Item },
-	"nothing": func() string { return "called" },
-	"context": func(ctx context.Context) any { return ctx.Value("id") },
-	"any":     func(event any) string { return fmt.Sprintf("%T %s", event, event) },
-	"event":   func(event whole) any { return event.Data },
-	"sdk":     func(event *Event) string { return event.told() },
-	"answer":  answer,
-	"broken":  func(broken) {},
-	"limit":   func() int64 { return debug.SetMemoryLimit(-1) },
+	"list":     func(event []int) (int, error) { return len(event), nil },
+	"text":     func(event string) string { return event + "!" },
+	"pointer":  func(event *int) bool { return event == nil },
+	"bytes":    func(event []byte) string { return string(event) },
+	"raw":      func(event json.RawMessage) string { return string(event) },
+	"struct":   func(event struct{ Item string }) string { return event.Item },
+	"nothing":  func() string { return "called" },
+	"context":  func(ctx context.Context) any { return ctx.Value("id") },
+	"any":      func(event any) string { return fmt.Sprintf("%T %s", event, event) },
+	"event":    func(event whole) any { return event.Data },
+	"envelope": func(event envelope) any { return event.Data },
+	"sdk":      func(event *Event) string { return event.told() },
+	"answer":   answer,
+	"broken":   func(broken) {},
+	"limit":    func() int64 { return debug.SetMemoryLimit(-1) },
 }[os.Getenv("TAKES")]
 
-// whole is an event with its attributes.
+// envelope is an event with its attributes.
+type envelope struct {
+	SpecVersion string
+	Data        any
+}
+
+// whole is one only in the mixed format.
 type whole struct {
 	Source, Type string
 	Data         any

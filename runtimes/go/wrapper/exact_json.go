@@ -1,0 +1,113 @@
+//go:build go1.24
+
+package wrapper
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// Decodes JSON without the changes that encoding/json makes silently.
+
+// maxSafeInteger is the largest integer that float64 tells from its neighbours.
+const maxSafeInteger = 1<<53 - 1
+
+// escapes matches each escape of a JSON string. Its group has a surrogate that is not part of a pair.
+var escapes = regexp.MustCompile(`(?i)\\ud[89ab]..\\ud[c-f]..|(\\ud[89a-f]..)|\\.`)
+
+// unmarshalExactly is like json.Unmarshal, but an `any` gets a json.Number for an integer that float64 cannot hold.
+func unmarshalExactly(data []byte, target any) error {
+	if !hasLongInteger(data) || !json.Valid(data) {
+		return errorOrReplacement(json.Unmarshal(data, target), data, target)
+	}
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	err := decoder.Decode(target)
+	if err == nil {
+		err = restoreFloats(reflect.ValueOf(target))
+	}
+	return errorOrReplacement(err, data, target)
+}
+
+// hasLongInteger reports whether JSON may have an integer of 16 digits or more. One of every 16 bytes is then a digit.
+func hasLongInteger(data []byte) bool {
+	isDigit := func(index int) bool { return index >= 0 && index < len(data) && data[index]-'0' <= 9 }
+	for index := 15; index < len(data); index += 16 {
+		if !isDigit(index) {
+			continue
+		}
+		start := index
+		for isDigit(start - 1) {
+			start--
+		}
+		for isDigit(index) {
+			index++
+		}
+		if index-start >= 16 && (start == 0 || strings.IndexByte(":,[- \t\r\n", data[start-1]) >= 0) {
+			return true
+		}
+	}
+	return false
+}
+
+// restoreFloats replaces each json.Number in an `any` with a float64, except large integers.
+func restoreFloats(value reflect.Value) (err error) {
+	if value.CanAddr() && value.Addr().Type().Implements(unmarshalerType) { // it has decoded itself
+		return nil
+	}
+	switch value.Kind() {
+	case reflect.Interface, reflect.Pointer:
+		if !value.CanSet() || value.Kind() == reflect.Pointer {
+			return restoreFloats(value.Elem())
+		}
+		number, isNumber := value.Interface().(json.Number)
+		if !isNumber {
+			return restoreFloats(value.Elem())
+		}
+		float, err := strconv.ParseFloat(string(number), 64)
+		if isInteger(string(number)) && max(float, -float) > maxSafeInteger {
+			return nil
+		}
+		value.Set(reflect.ValueOf(float))
+		return err
+	case reflect.Map:
+		item := reflect.New(value.Type().Elem()).Elem()
+		for entries := value.MapRange(); err == nil && entries.Next(); {
+			item.SetIterValue(entries)
+			err = restoreFloats(item)
+			value.SetMapIndex(entries.Key(), item)
+		}
+	case reflect.Slice, reflect.Array:
+		for index := 0; err == nil && index < value.Len(); index++ {
+			err = restoreFloats(value.Index(index))
+		}
+	case reflect.Struct:
+		for index := 0; err == nil && index < value.NumField(); index++ {
+			if isEncoded(value.Type().Field(index)) {
+				err = restoreFloats(value.Field(index))
+			}
+		}
+	}
+	return err
+}
+
+// errorOrReplacement returns err, or else an error if an unpaired surrogate has become U+FFFD in the target.
+func errorOrReplacement(err error, data []byte, target any) error {
+	if err != nil || !bytes.Contains(data, []byte(`\ud`)) && !bytes.Contains(data, []byte(`\uD`)) {
+		return err
+	}
+	if decoded, _ := toJSON(target); !bytes.ContainsRune(decoded, '\uFFFD') {
+		return nil
+	}
+	for _, match := range escapes.FindAllSubmatch(data, -1) {
+		if match[1] != nil {
+			return errors.New("a Go string cannot hold the unpaired surrogate " + string(match[1]) + "; use json.RawMessage")
+		}
+	}
+	return nil
+}
