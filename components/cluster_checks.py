@@ -1,13 +1,15 @@
-"""Resource hooks that read the live cluster, so that a preview can reject a step."""
+"""Reads the live cluster from a program, and in resource hooks, so that a preview can reject a step."""
 
 import asyncio
 import contextlib
 import functools
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeVar
 
 import pulumi
+from pulumi.runtime.mocks import MockMonitor
+from pulumi.runtime.settings import get_monitor
 
 from components.cluster_location import locate_cluster
 
@@ -20,6 +22,7 @@ INSPECTION_KEY: Final = "knative-lambda-doctor:inspection"
 Check = Callable[["Client", pulumi.ResourceHookArgs], str]
 """Returns the reason to reject a step, or "" to allow it."""
 
+_Result = TypeVar("_Result")
 _TIMEOUT_SECONDS: Final = 10.0
 _THREADS: Final = ThreadPoolExecutor(8, "cluster-check")
 """The threads of the checks. The event loop's default executor would deadlock.
@@ -45,8 +48,46 @@ def create_check_hook(
     location, is_offline = pulumi.Output.from_input(locate_cluster(resource)), is_inspection()
     is_required = is_guard and not pulumi.runtime.is_dry_run()
 
-    def find_problem(cluster: dict[str, str], args: pulumi.ResourceHookArgs) -> str:
-        # Imported lazily: most updates run no check.
+    async def run(args: pulumi.ResourceHookArgs) -> None:
+        cluster = await location.future()  # None in the preview of an update that creates the cluster
+        if is_offline or not cluster:
+            return
+        try:
+            problem = await _query(lambda client: check(client, args), cluster)
+        except ConnectionError as error:
+            problem = f"cannot check the cluster: {error}; fix this and try again" if is_required else ""
+        if problem:
+            raise ValueError(problem)
+
+    return pulumi.ResourceHook(name, run, pulumi.ResourceHookOptions(on_dry_run=True))
+
+
+def query_cluster(
+    query: Callable[["Client"], _Result], resource: pulumi.Resource
+) -> pulumi.Output[_Result | None]:
+    """Return the result of a query to the cluster of a resource's provider, or None if it cannot be read.
+
+    A preview, a refresh and a destroy must work without the cluster. A hook can fail an update instead.
+    """
+    if is_inspection() or isinstance(get_monitor(), MockMonitor):
+        return pulumi.Output.from_input(None)
+
+    async def run(cluster: dict[str, str]) -> _Result | None:
+        with contextlib.suppress(ConnectionError):
+            return await _query(query, cluster)
+        return None
+
+    # A secret kubeconfig does not make the result a secret.
+    return pulumi.Output.unsecret(pulumi.Output.from_input(locate_cluster(resource)).apply(run))
+
+
+async def _query(query: Callable[["Client"], _Result], cluster: dict[str, str]) -> _Result | None:
+    """Return None if the provider only renders files. Raises ConnectionError."""
+    if cluster["render_yaml_to_directory"]:
+        return None
+
+    def run() -> _Result:
+        # Imported lazily: a unit test needs no client.
         from kn_common.kubernetes_client.kubeconfig import ConfigError, Source, connect
         from kn_common.kubernetes_client.rest import ApiError, Client, Unreachable
 
@@ -55,15 +96,8 @@ def create_check_hook(
         )
         try:
             with contextlib.closing(Client(functools.partial(connect, source))) as client:
-                return check(client, args)
+                return query(client)
         except (ApiError, ConfigError, Unreachable) as error:
-            return f"cannot check the cluster: {error}; fix this and try again" if is_required else ""
+            raise ConnectionError(str(error)) from error
 
-    async def run(args: pulumi.ResourceHookArgs) -> None:
-        cluster = await location.future()  # None in the preview of an update that creates the cluster
-        if is_offline or not cluster or cluster["render_yaml_to_directory"]:
-            return
-        if problem := await asyncio.get_running_loop().run_in_executor(_THREADS, find_problem, cluster, args):
-            raise ValueError(problem)
-
-    return pulumi.ResourceHook(name, run, pulumi.ResourceHookOptions(on_dry_run=True))
+    return await asyncio.get_running_loop().run_in_executor(_THREADS, run)

@@ -1,15 +1,21 @@
 """Network: allowed connections of an environment's pods."""
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pulumi
 
+from components.api_server import list_addresses
+from components.cluster_checks import create_check_hook, query_cluster
 from components.kubernetes_objects import BaseComponent
 from components.manifests import function_connections
 from components.manifests import network_policies as manifests
 from components.manifests.function_connections import Connection, NoPods
+from components.manifests.metadata import Manifest
 from components.manifests.network_policies import NetworkArgs
 from components.sdk_resources import read_service_spec
+
+if TYPE_CHECKING:
+    from kn_common.kubernetes_client.rest import Client
 
 __all__ = ["Network", "NetworkArgs"]
 
@@ -28,8 +34,22 @@ class Network(BaseComponent):
             if connection.service
         }
         policies = manifests.network_policies(args, pods)
-        self._add_all(policies)
+        for key, policy in policies.items():
+            if key == "builds" and not args.api_server_cidr:
+                self._add_with_api_server(name, key, policy)
+            else:
+                self._add(key, policy)
         self._finish(policies=[policy["metadata"]["name"] for policy in policies.values()])
+
+    def _add_with_api_server(self, name: str, key: str, policy: Manifest) -> None:
+        """Add a policy that also allows the current addresses of the API server."""
+        rules = policy["spec"]["egress"]
+        egress = query_cluster(list_addresses, self).apply(
+            lambda addresses: [*rules, *manifests.to_addresses(addresses or ())]
+        )
+        check = [create_check_hook(f"{name}-api-server", _require_api_server, self)]
+        policy = {**policy, "spec": {**policy["spec"], "egress": egress}}
+        self._add(key, policy, before_create=check, before_update=check)
 
     def _read_backends(self, name: str, connection: Connection) -> pulumi.Output[Any]:
         """Read the current pod selector and target port of a connection's Service."""
@@ -42,3 +62,18 @@ class Network(BaseComponent):
 
         service_id = "/".join(connection.service or ())
         return read_service_spec(f"{name}-to-{connection.name}", service_id, self._child()).apply(pods)
+
+
+def _require_api_server(client: "Client", step: pulumi.ResourceHookArgs) -> str:
+    """Reject a policy that lacks the API server, because the program could not read its addresses."""
+    from kn_common.kubernetes_client.rest import ApiError
+
+    try:
+        needed = manifests.to_addresses(list_addresses(client))
+    except ApiError as error:
+        return f"builds need the API server, whose addresses cannot be read: {error}; set apiServerCidr"
+    if pulumi.runtime.is_dry_run() or all(
+        rule in (step.new_inputs or {})["spec"]["egress"] for rule in needed
+    ):
+        return ""
+    return "the API server's addresses could not be read, or have just changed; run the update again"

@@ -5,8 +5,8 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from automation.adapters.kubernetes.client import TASK_CONFIG_MAP_NAME as CONFIGMAP
-from automation.background.network_policy_check import POLICIES
-from automation.functions.isolation_status import ENFORCED, ENFORCEMENT_REMEDY, IGNORED
+from automation.functions.isolation_status import ENFORCED, ENFORCEMENT_REMEDY, IGNORED, POLICIES
+from components.api_server import list_addresses
 from components.manifests.knative import GATEWAY_LABELS
 from components.manifests.service import NAME as SERVICE
 from doctor.cluster import Cluster, Manifest
@@ -20,6 +20,7 @@ _GATEWAYS: Final = {
 }
 """The cluster-local gateway Service of each ingress that Knative Serving supports, as `namespace/name`."""
 FUNCTIONS_POLICY: Final = "knative-lambda-functions"
+BUILDS_POLICY: Final = "knative-lambda-builds"
 SERVICE_POLICY: Final = "knative-lambda-service"
 _CILIUM_CONFIG: Final = "/api/v1/namespaces/kube-system/configmaps/cilium-config"
 
@@ -41,21 +42,20 @@ def check_policies(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[
 
 
 def check_cilium(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
-    """Warn if Cilium may block the API server, because the policies allow it only by `apiServerCidr`."""
-    policy = find_manifest(manifests, "NetworkPolicy", SERVICE_POLICY)
-    if policy is None or any("to" not in rule for rule in policy["spec"]["egress"]):
+    """Report that Cilium blocks builds from an API server on a node, which the policies allow by address."""
+    if find_manifest(manifests, "NetworkPolicy", BUILDS_POLICY) is None:
         return
     try:
         config = cluster.client.get(_CILIUM_CONFIG).get("data") or {}
     except NotFound:
         return
-    if "nodes" not in config.get("policy-cidr-match-mode", ""):
-        problem = (
-            "Cilium does not match nodes against apiServerCidr, so an API server that runs on a node "
-            "is unreachable"
-        )
-        remedy = "set Cilium's Helm value policyCIDRMatchMode to nodes, or remove the key apiServerCidr"
-        yield Finding("Cilium", State.NOTE, problem, remedy)
+    if "nodes" in config.get("policy-cidr-match-mode", ""):
+        return
+    of_nodes = {each["address"] for node in cluster.nodes for each in node["status"].get("addresses", ())}
+    if of_nodes.intersection(ip for ip, _ in list_addresses(cluster.client)):
+        problem = "Cilium does not match nodes by address, so builds cannot reach the API server on a node"
+        remedy = "set Cilium's Helm value policyCIDRMatchMode to nodes"
+        yield Finding("Cilium", State.MISSING, problem, remedy)
 
 
 def list_gateways(cluster: Cluster) -> list[tuple[str, Manifest]]:

@@ -14,10 +14,10 @@ from starlette.responses import Response
 
 from automation.adapters.http.dead_letters import HttpDeadLetterSink
 from automation.app import Automation
-from automation.background.network_policy_check import POLICIES
 from automation.concurrency.resources import Resources
 from automation.concurrency.threads import FairSemaphore
 from automation.events.model import Event
+from automation.functions.isolation_status import POLICIES
 from automation.ports import NULL_TRACER, Tracer
 from automation.runs.record import Run
 from automation.runs.traces import Trace, find_trace

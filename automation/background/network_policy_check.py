@@ -17,7 +17,6 @@ from components.manifests.network_policies import amqp_port
 from components.manifests.rabbitmq_cluster import MANAGEMENT, MANAGEMENT_TLS
 from kn_common.system import REAL, System
 
-POLICIES: Final = "network-policies"
 POLICY_SECONDS: Final = 3600.0
 
 _ENFORCEMENT_DELAY_SECONDS: Final = 10.0

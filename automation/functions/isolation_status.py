@@ -2,6 +2,8 @@
 
 from typing import Final
 
+POLICIES: Final = "network-policies"
+"""The task that tests the policies, and stores one of the next two values."""
 ENFORCED: Final = "enforced"
 IGNORED: Final = "ignored"
 UNKNOWN: Final = "unknown"

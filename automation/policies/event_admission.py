@@ -33,10 +33,12 @@ from automation.events.model import (
     BuildRequest,
     FunctionDeploy,
     FunctionEvent,
+    FunctionId,
     FunctionRollback,
     ServiceDelete,
 )
 from automation.functions import admission, releases, replay_tests, revisions, texts, upgrades
+from automation.functions.isolation_status import ENFORCEMENT_REMEDY, IGNORED, POLICIES
 from automation.functions.state import Deployment, FunctionState
 from automation.quotas.stage_expiries import Expiry
 from automation.settings import AutomationSettings
@@ -112,6 +114,8 @@ def check_with_state(event: FunctionEvent, state: FunctionState, deps: Dependenc
     if isinstance(event, FunctionRollback) and event.release:
         event = releases.resolve_rollback(event, state)
         _require_startable(state, revisions.rollback_target(state, event), deps)
+    if isinstance(event, BuildRequest) and state.deployment is None:
+        _require_isolation(event.function, deps)
     if isinstance(event, FunctionDeploy):
         _require_ownership(event, state)
     if isinstance(event, BuildComplete | BuildFailed):
@@ -122,6 +126,22 @@ def check_with_state(event: FunctionEvent, state: FunctionState, deps: Dependenc
         secrets = (variable.secret for variable in variables)
         deps.secret_owners.require_for_tenant(event.function.third_party_id, secrets, dry_run=dry_run)
     return event
+
+
+def _require_isolation(function: FunctionId, deps: Dependencies) -> None:
+    """Reject a further tenant's first function while the cluster is known to ignore NetworkPolicies."""
+    if not (deps.settings.tenants.isolation and deps.settings.closed_url):
+        return
+    if deps.task_cursor(POLICIES).position().last != IGNORED:
+        return
+    owners = {each.owner for each in deps.function_list.ids(skip_unreadable=True)}
+    if owners and function.owner not in owners:
+        raise EventNotAllowed(
+            f"tenant {function.owner} cannot deploy its first function, because the cluster ignores "
+            "NetworkPolicies, so tenants could reach each other; if all tenants trust each other, set the "
+            f"stack key tenantIsolation to false; otherwise {ENFORCEMENT_REMEDY}",
+            public="this environment cannot accept further tenants; ask its operator to run the doctor",
+        )
 
 
 def _require_ownership(event: FunctionDeploy, state: FunctionState) -> None:

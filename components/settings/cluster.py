@@ -174,7 +174,9 @@ class NeighbourSettings(Group):
 
     Network policies allow builds and the control plane to reach them on ports 443 and 6443.
 
-    Default: any address.
+    Set it if the API server's addresses change, unless the network plugin is Amazon's VPC CNI.
+
+    Default: for builds, the addresses at the time of the update. Otherwise any address.
     """
 
     def variables(self) -> dict[str, str]:

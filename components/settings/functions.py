@@ -9,7 +9,7 @@ from components.manifests.containers import Compute
 from components.manifests.function_connections import Connection
 from components.manifests.invocation_history import HistorySettings, parse_masks
 from components.manifests.knative import QUEUE_PROXY
-from components.manifests.network_policies import EVERYWHERE, INTERNET
+from components.manifests.network_policies import INTERNET
 from components.settings import function_connections, function_roles, values
 from components.settings.fields import SECRET, Group, setting
 from kn_common.quantities import canonical
@@ -55,11 +55,10 @@ def _masks(value: str) -> tuple[str, ...]:
 
 
 def _networks(value: str) -> tuple[str, ...]:
-    """Parse comma-separated CIDR ranges, `internet` or `none`."""
-    if value in (INTERNET, _NONE):
-        return (INTERNET,) if value == INTERNET else ()
+    """Parse `none`, or comma-separated CIDR ranges, of which one can be `internet`."""
+    parts = [] if value == _NONE else [part.strip() for part in value.split(",")]
     try:
-        return tuple(values.cidr(part.strip()) for part in value.split(","))
+        return tuple(part if part == INTERNET else values.cidr(part) for part in parts)
     except ValueError as error:
         raise ValueError(
             f"{error}; the value must be a comma-separated list of CIDR ranges, {INTERNET} or {_NONE}"
@@ -255,13 +254,14 @@ class FunctionSettings(Group):
 
     Type: JSON object.
     """
-    https: tuple[str, ...] = setting(_networks, EVERYWHERE)
-    """Networks that functions can reach on port 443.
+    https: tuple[str, ...] = setting(_networks, (INTERNET,))
+    """Networks that functions can reach on port 443. Builds can reach them too, and always the internet.
 
-    `internet` excludes private networks, and therefore the pods and Services of most clusters.
+    `internet` excludes private networks, and therefore the pods and Services of most clusters. Add those of
+    VPC endpoints and package mirrors, as in `internet,10.20.0.0/24`.
 
-    Type: `internet`, `none`, or a list of CIDR ranges.
-    Default: all networks.
+    Type: `none`, or a list of CIDR ranges and `internet`.
+    Default: `internet`.
     """
     roles: str = setting(values.checked(function_roles.parse), "", variable="FUNCTION_ROLES")
     """IAM roles of functions on EKS, such as `{"acme/orders": "arn:aws:iam::123456789012:role/orders"}`.

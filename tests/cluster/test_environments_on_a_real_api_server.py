@@ -15,6 +15,7 @@ from engine.kubernetes import KubernetesProviders
 from tests.cluster.pods import REGISTRIES, build_objects, function_objects
 from tests.cluster.secrets_operator import fake_secrets_operator
 from tests.cluster.server import WITHOUT_PODS, Server, declared_objects, rejection_message
+from tests.components.netpol import Address, Pod, allows
 from tests.waiting import eventually
 
 POLICIES = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"
@@ -103,6 +104,17 @@ def test_objects_pass_strict_validation(server: Server, environment: Environment
     assert len(objects) > 90
     for manifest in objects:
         server.accepts(manifest)
+
+
+def test_builds_reach_only_the_addresses_of_the_api_server(server: Server, environment: Environment) -> None:
+    service_ip = server.call("/api/v1/namespaces/default/services/kubernetes")["spec"]["clusterIP"]
+    path = (
+        f"/apis/networking.k8s.io/v1/namespaces/{environment.namespace}/networkpolicies/knative-lambda-builds"
+    )
+    policy = server.call(path)
+    build = Pod(environment.namespace, policy["spec"]["podSelector"]["matchLabels"])
+
+    assert [allows([policy], build, Address(ip), 443) for ip in (service_ip, "10.1.2.3")] == [True, False]
 
 
 def test_update_is_idempotent_and_in_place(environment: Environment) -> None:

@@ -70,7 +70,7 @@ TABLE = {
     "functionRoles": ("", f'{{"acme": "{ROLE}"}}'),
     "functionConnections": ("", '{"orders-db": "postgres.data.svc:5432"}'),
     "functionDomain": ("", "fn.example.com"),
-    "functionHttps": (("0.0.0.0/0", "::/0"), "internet"),
+    "functionHttps": (("internet",), "internet,10.20.0.0/24"),
     "functionImageSources": ((), "registry.test:5000/team, ghcr.io/owner/images"),
     "functionJobLimit": (20, "5"),
     "functionJobPriorityClass": ("", "low"),

@@ -483,15 +483,25 @@ def test_reports_eks_encryption_key(status, keys, finding, monkeypatch):
 
 
 @cases(
-    ("10.0.0.0/28", {}, 1),
-    ("10.0.0.0/28", {"policy-cidr-match-mode": "nodes"}, 0),
-    ("10.0.0.0/28", None, 0),
-    ("", {}, 0),
+    ("10.0.0.7", {}, 1),
+    ("10.0.0.7", {"policy-cidr-match-mode": "nodes"}, 0),
+    ("10.0.0.7", None, 0),
+    ("10.9.9.9", {}, 0),
 )
-def test_cilium_must_match_nodes_for_api_cidr(cidr, config, notes):
-    args = NetworkArgs(namespace="own", broker_name="b", rabbitmq_namespace="r", api_server_cidr=cidr)
-    path = "/api/v1/namespaces/kube-system/configmaps/cilium-config"
-    findings = check_cilium(
-        cluster(**{} if config is None else {path: {"data": config}}), [network_policies(args)["service"]]
-    )
+def test_cilium_must_match_nodes_for_an_api_server_on_one(address, config, notes):
+    args = NetworkArgs(namespace="own", broker_name="b", rabbitmq_namespace="r")
+    objects = {
+        "/api/v1/namespaces/default/services/kubernetes": {"spec": {"clusterIP": "10.96.0.1", "ports": []}},
+        "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes": {
+            "endpoints": [{"addresses": [address]}],
+            "ports": [{"port": 6443}],
+        },
+        **(
+            {}
+            if config is None
+            else {"/api/v1/namespaces/kube-system/configmaps/cilium-config": {"data": config}}
+        ),
+    }
+    there = cluster(nodes=[{"status": {"addresses": [{"address": "10.0.0.7"}]}}], **objects)
+    findings = check_cilium(there, [network_policies(args)["builds"]])
     assert ["policyCIDRMatchMode" in finding.remedy for finding in findings] == [True] * notes

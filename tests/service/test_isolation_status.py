@@ -6,7 +6,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.background.network_policy_check import POLICIES
+from automation.errors import EventNotAllowed
+from automation.events.model import FunctionId
+from automation.functions.isolation_status import POLICIES
 from components.settings.tenants import TenantSettings
 from kn_lambda.commands.smoke_test import NotVerified, SmokeTest
 from kn_lambda.errors import Exit
@@ -56,6 +58,28 @@ async def test_result_is_reported(result, settings, state, exit_code, text, star
     assert ("IsolationNotEnforced" in str(status["conditions"])) == (state == "ignored")
     assert (code, out + err) == (exit_code, containing(text))
     assert ("network" in out) == (state != "off")
+
+
+@cases(
+    ignored=(
+        "ignored",
+        {},
+        "other",
+        "cannot deploy its first function…tenantIsolation to false…network plugin",
+    ),
+    another_stage=("ignored", {}, "tp1..staging", ""),
+    enforced=("enforced", {}, "other", ""),
+    unknown=("", {}, "other", ""),
+    local_platform=("ignored", {"closed_url": ""}, "other", ""),
+    trusted=("ignored", {"tenants": TenantSettings(isolation=False)}, "other", ""),
+)
+async def test_second_tenant_needs_enforced_policies(result, settings, tenant, error, start):
+    world, code = start(result, **settings), {"parser.py": b"def handler(event): pass"}
+    world.specify(code=code, language="python")
+    world.function = FunctionId(tenant, "p2")
+
+    with expect_error(error, EventNotAllowed):
+        assert world.specify(code=code, language="python").fields["build_id"]
 
 
 async def test_tenant_does_not_learn_that_it_is_not_isolated(start):

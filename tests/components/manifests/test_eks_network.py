@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 
 from components.manifests.metadata import platform_labels
+from components.manifests.network_policies import to_addresses
 from tests.components.manifests.test_network_policies import FURTHER, PODS, connections
 from tests.components.netpol import OURS, Pod
 from tests.components.pulumi_mocks import environment
@@ -38,7 +39,8 @@ ALWAYS_CLOSED = """
     function -> metadata 80 443, metadata ipv6 80 443, pod identity 80, rabbitmq 5671, database 5432
     function -> service 80 8082, gateway 80, dead-letters 80, broker ingress 80
     build -> metadata 80 443, metadata ipv6 80 443, rabbitmq 5671, service 80 8082, gateway 80
-    build -> dead-letters 80, broker ingress 80
+    build -> dead-letters 80, broker ingress 80, intranet 80 443 6443
+    function -> intranet 443, api server 443
     service -> metadata 80 443, rabbitmq 15671
     trial of db -> dns 53, aws 443, pod identity 80, database 5432
     cron job -> aws 443, pod identity 80
@@ -102,11 +104,13 @@ def list_declared_services(declared):
 @pytest.mark.parametrize(("keys", "opens", "closes"), CASES.values(), ids=CASES)
 def test_allows_only_required_connections(keys, opens, closes):
     declared = environment(tenantIsolation="true", serviceImageBuild="true", **keys)
-    policies = declared.of_kind("NetworkPolicy").values()
+    builds = declared["network-builds"]  # Mocks have no API server, whose address an update adds to it.
     services = FOREIGN_SERVICES | list_declared_services(declared)
     required = {*connections(ALWAYS_OPEN), *connections(opens)}
     tried = {*required, *connections(ALWAYS_CLOSED), *connections(closes)}
     for service_ip in ("10.100.0.10", "172.20.0.10", "fd30:1c53:5f8a::a"):  # the ranges that EKS assigns
         targets = ENDS | {name: replace(service, ip=service_ip) for name, service in services.items()}
+        api_server = {"spec": {**builds["spec"], "egress": to_addresses([(service_ip, 443)])}}
+        policies = [*declared.of_kind("NetworkPolicy").values(), builds | api_server]
         allowed = {row for row in tried if allows_egress(policies, ENDS[row[0]], targets[row[1]], row[2])}
         assert allowed == required

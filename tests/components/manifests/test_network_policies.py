@@ -10,7 +10,7 @@ from components.manifests import function_connections
 from components.manifests.function_connections import Connection, NoPods, service_backends
 from components.manifests.mesh import MESHES
 from components.manifests.metadata import function_labels, platform_labels
-from components.manifests.network_policies import network_policies
+from components.manifests.network_policies import network_policies, to_addresses
 from components.settings import SettingsError
 from tests.components.manifest_assertions import that
 from tests.components.netpol import OURS, Address, Pod, allows, network_args
@@ -68,7 +68,7 @@ def connections(table):
 
 ALLOWED = connections("""
     function -> dns 53, aws 443, aws ipv6 443, notifi 4000, service 8081
-    build -> aws 443 80, api server 443 6443, service 8081, dns 53
+    build -> aws 443 80, api server 6443, service 8081, dns 53
     service -> aws 443, api server 6443, rabbitmq 5672, broker ingress 8080, notifi 4000 5000
     service -> dead letters 8080, gateway 8081, activator 8012
     schedules -> broker ingress 8080
@@ -89,7 +89,8 @@ DENIED = connections("""
     function -> service 8080 8082 8443, build 8080, rabbitmq 5672, foreign broker 8080, notifi 5000, dns 443
     function -> source 9090, broker ingress 8080
     build -> metadata 80 443, metadata ipv6 443, function 8080, service 8080 8082, rabbitmq 5672
-    build -> broker ingress 8080, notifi 4000, api server 80, tenant 80
+    function -> api server 443, tenant 443
+    build -> broker ingress 8080, notifi 4000, api server 80 443, tenant 80 443 6443
     service -> metadata 443, metadata ipv6 80 443, function 8080 8012, rabbitmq of prd 5672
     service -> rabbitmq 15672 5671
     schedules -> function 8012
@@ -125,6 +126,7 @@ FURTHER = {
     "flux": Pod("flux", {"app": "notification-controller"}),
     "linkerd": Pod("linkerd", {"linkerd.io/control-plane-component": "identity"}),
     "beside linkerd": Pod("linkerd", {"app": "other"}),
+    "intranet": Address("10.1.2.3"),
     "office": Address("203.0.113.9"),
     "pod identity": Address("169.254.170.23"),
     "pod identity ipv6": Address("fd00:ec2::23"),
@@ -143,7 +145,9 @@ FURTHER = {
 
 def policies(**values):
     pods = {"orders-db": {"labels": {"app": "postgres"}, "port": 15432}}
-    return [*network_policies(network_args(**values), pods).values()]
+    declared = network_policies(network_args(**values), pods)
+    declared["builds"]["spec"]["egress"] += to_addresses([("10.0.0.1", 6443)])  # as the component does
+    return [*declared.values()]
 
 
 def allowed_rows(policy_list, rows, protocol="TCP"):
@@ -257,6 +261,7 @@ def test_configured_address_opens_only_its_port(values, sources, targets):
 
 KNATIVE = {"ingress_namespace": "knative-serving", "tenant_isolation": False}
 TLS = {"rabbitmq_tls": True}
+TENANTS = ("function", "build")
 
 
 def https(networks):
@@ -270,7 +275,21 @@ def https(networks):
         ({"otlp_endpoint": "http://a.data.svc:4317"}, "function", "data 4317 4318", "tenant 4317"),
         ({"otlp_endpoint": "http://a.data.svc:4317"}, "service", "data 4317", "data 4318"),
         ({"api_server_cidr": "10.0.0.0/28"}, "build", "api server 6443", "aws 6443"),
-        ({}, "function", "aws 443, aws ipv6 443, api server 443", "metadata 443"),
+        ({}, "function", "aws 443, aws ipv6 443", "metadata 443, intranet 443"),
+        ({}, "build", "aws 443", "intranet 80 443 6443"),
+        ({"storage_endpoint": "http://minio.test:9000"}, "build", "aws 9000", "intranet 9000"),
+        (
+            {"storage_endpoint": "http://10.1.2.3:9000"},
+            "build",
+            "intranet 9000",
+            "api server 9000, intranet 443",
+        ),
+        ({"otlp_endpoint": "https://otlp.test"}, "function", "aws 443", "intranet 443"),
+        *(
+            (https("internet,10.1.0.0/16"), each, "aws 443, intranet 443", "api server 443")
+            for each in TENANTS
+        ),
+        (https("none"), "build", "aws 443", "intranet 443"),
         (https("internet"), "function", "aws 443, aws ipv6 443", "api server 443, metadata ipv6 443"),
         (https("none"), "function", "", "aws 443, aws ipv6 443, api server 443"),
         (https("10.0.0.0/8, 2600:1f14::/32"), "function", "api server 443, aws ipv6 443", "aws 443"),
@@ -465,4 +484,4 @@ def test_cilium_nodes_expose_only_dns_and_api():
         if (rules := policy["spec"].get("egress"))
     }
     opened = {name: ports for name, ports in on_nodes.items() if ports}
-    assert opened == {"dns": {53}, "builds": {6443}, "service": {6443}}
+    assert opened == {"dns": {53}, "service": {6443}}
