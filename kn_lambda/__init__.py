@@ -1,6 +1,6 @@
 """Knative Lambda's Python client, the types for handlers, and the `kn-lambda` command line.
 
-Without the `platform` extra, the only dependencies are packaging, pathspec, python-dotenv, PyYAML,
+Without the `platform` extra, the only dependencies are packaging, python-dotenv, PyYAML,
 semantic-version and tree-sitter with two grammars. Slow imports are lazy, so that commands start fast.
 """
 

@@ -27,6 +27,7 @@ from automation.source import (
     handler_signatures,
     languages,
     monorepos,
+    package_credentials,
     protocols,
     proxy_builds,
     python_dependencies,
@@ -172,11 +173,14 @@ def open_code(
         source, files = find_code(locations, store)
     with (
         _translate_source_errors(),
-        archives.open_source(files, settings.source_limits, request.handler or "") as unpacked,
+        archives.open_source(
+            files, settings.source_limits, request.handler or "", is_stored=bool(repeated)
+        ) as unpacked,
     ):
         if repeated:
             yield source, build_context.source_files(unpacked, repeated.handler)
         else:
+            package_credentials.reject_plaintext_credentials(unpacked, unpacked.scan)
             yield source, name_entry_file(unpacked, event.language)
 
 
@@ -337,7 +341,7 @@ def _constraints_of_build(
         return []
     try:
         context = _read_context(function, build, store, settings)
-        with archives.open_source(context, settings.source_limits) as unpacked:
+        with archives.open_source(context, settings.source_limits, is_stored=True) as unpacked:
             code = build_context.source_files(unpacked, build.handler)
             return version_constraints(code, detected.language, detected.entry)
     except (SourceNotFound, InvalidEvent):

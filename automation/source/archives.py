@@ -21,7 +21,7 @@ from typing import IO, Final, NamedTuple, cast
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.source import languages, project_roots
 from automation.source.code import CHUNK_BYTES, Code, Member
-from automation.source.ignored_files import without_ignored, without_installed
+from automation.source.ignored_files import without_excluded, without_ignored, without_installed
 from automation.source.limits import (
     MAX_PATH_BYTES,
     SourceLimits,
@@ -83,18 +83,24 @@ def is_archive(head: bytes) -> bool:
 
 
 @contextlib.contextmanager
-def open_source(code: Code, limits: SourceLimits, handler: str = "") -> Iterator[Code]:
+def open_source(
+    code: Code, limits: SourceLimits, handler: str = "", *, is_stored: bool = False
+) -> Iterator[Code]:
     """Yield the project in an upload, which is an archive or a folder.
 
     The project may be wrapped in folders, or in one more archive. Folder names are removed from the paths,
-    unless the code needs them. `handler` is the configured handler, if any.
+    unless the code needs them. `handler` is the configured handler, if any. The stored context of a build
+    keeps the files that a new upload would lose.
 
     Raises InvalidEvent with all problems of the members, DependencyUnavailable, and read errors.
     """
     with contextlib.ExitStack() as files:
         with _translate_archive_errors():
+            code = code if is_stored else without_excluded(code)
             for _ in range(2):
-                code = _unpack_only_archive(code, limits, files, handler)
+                if (unpacked := _unpack_only_archive(code, limits, files, handler)) is not code:
+                    unpacked = replace(unpacked, notes=(*code.notes, *unpacked.notes))
+                    code = unpacked if is_stored else without_excluded(unpacked)
         if (root := project_roots.find_root(code)) and not project_roots.has_entry_point(code, handler):
             code = project_roots.unwrap(code, root, handler)
         yield code

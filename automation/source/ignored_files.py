@@ -14,8 +14,9 @@ from fnmatch import translate
 from typing import Final
 
 from automation.source.code import Code
-from automation.source.limits import display_path, invalid_source_error
+from automation.source.limits import display_path, invalid_source_error, list_paths
 from automation.source.manifest_files import read_package_json
+from kn_common.uploads.exclusions import describe_excluded, find_excluded, summarize_paths
 
 IGNORED_NAMES: Final = (
     # macOS
@@ -33,6 +34,8 @@ IGNORED_NAMES: Final = (
 """Patterns for file and folder names. They match in any folder and ignore case."""
 
 _IGNORED_NAME: Final = re.compile("|".join(map(translate, IGNORED_NAMES)), re.IGNORECASE)
+_MAX_COMPARISONS: Final = 2 * 10**9
+"""Limit on the size of all patterns times the size of all paths, which takes a few seconds at worst."""
 _VENV: Final = "pyvenv.cfg"
 _NODE_MODULES: Final = "node_modules/"
 _DEPENDENCY_KEYS: Final = (
@@ -47,6 +50,23 @@ _DEPENDENCY_KEYS: Final = (
 def select_source_files(code: Code) -> Code:
     """Return a folder's source files. Raises as `without_ignored` and `without_installed` do."""
     return without_installed(without_ignored(code))
+
+
+def without_excluded(code: Code) -> Code:
+    """Return an upload without credential files and what .funcignore lists. Raises InvalidEvent."""
+    folders = sum(len(folder) * folder.count("/") for folder in code.paths_by_folder)
+    max_characters = _MAX_COMPARISONS // max(1, folders + sum(map(len, code)))
+    try:
+        excluded = find_excluded(code, code.__getitem__, max_characters=max_characters)
+    except ValueError as error:
+        raise invalid_source_error([str(error)]) from error
+    if not excluded:
+        return code
+    kept = code.subset({path: path for path in code if path not in excluded})
+    note = describe_excluded(list_paths(summarize_paths(excluded, kept)))
+    if not kept:
+        raise invalid_source_error([f"no file is left; {note}"])
+    return kept.with_note(note)
 
 
 def without_ignored(code: Code) -> Code:

@@ -41,12 +41,6 @@ OUTDATED: Final[Mapping[str, tuple[str, ...]]] = {
 EKS_END_OF_STANDARD_SUPPORT: Final[Mapping[str, str]] = {"1.36": "2027-08-02"}
 """The Kubernetes version of stacks/eksctl.yaml, with its date from https://endoflife.date/amazon-eks."""
 
-VERSION_FILES: Final[Mapping[str, tuple[str, ...]]] = {
-    "python": (".python-version",),
-    "nodejs": (".nvmrc", ".node-version"),
-}
-"""Files in which version managers keep a project's version, by language."""
-
 _OFFICIAL_IMAGES: Final = "public.ecr.aws/docker/library"
 """Docker's official images, in a registry without accounts and daily pull limits."""
 

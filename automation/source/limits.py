@@ -1,12 +1,13 @@
 """Limits on the number, sizes and paths of a function's files. A listing suffices to check them."""
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
 from automation.errors import InvalidEvent
 from components.manifests.function_defaults import SOURCE_FILE_BYTES, SOURCE_TOTAL_BYTES
+from kn_common.uploads.patterns import parent_folders as parent_folders  # noqa: PLC0414
 
 MAX_TEXT_BYTES: Final = 16 * 1024 * 1024
 """Total size limit for the files that configure the build, including lock files."""
@@ -75,17 +76,6 @@ class SourceLimits:
         if total > self.total_bytes:
             violations.append(f"{total} bytes in total; the limit is {self.total_bytes}")
         return violations
-
-
-def parent_folders(paths: Iterable[str]) -> set[str]:
-    """Return all folders that contain these files, at any depth, except the top folder."""
-    folders: set[str] = set()
-    for path in paths:
-        folder = path.rpartition("/")[0]
-        while folder and folder not in folders:
-            folders.add(folder)
-            folder = folder.rpartition("/")[0]
-    return folders
 
 
 def problems(sizes: Mapping[str, int], limits: SourceLimits) -> list[str]:

@@ -17,16 +17,8 @@ from automation.source.handler_files import (
 from automation.source.manifest_files import read_package_json
 from automation.source.nodejs_project import DEPENDENCY_GROUPS, LOCKS
 from automation.source.typescript import IMPORT
+from kn_common.uploads.build_scripts import find_build_script, find_server_build_script
 
-_BUILD: Final = "build"
-_BUILD_SCRIPT_NAME: Final = re.compile(r"build|compile|transpile|bundle|tsc|dist|prepack|prepare|prepublish")
-"""Name prefixes of scripts that generate a project's files."""
-_COMPILER_COMMAND: Final = re.compile(
-    r"(?:^|[&;|]|\bnpx)\s*(?:tsc|tsup|tsdown|esbuild|swc|babel|rollup|webpack|ncc|unbuild|vite build)\b"
-)
-_NO_OUTPUT_FLAGS: Final = re.compile(r"\s(?:-w|--watch|--noEmit)\b")
-"""Compiler options that never exit or write no output."""
-_RUN_SCRIPT_NAME: Final = re.compile(r"(?:pre|post)?(?:start|dev|serve|test|watch)")
 _PLAIN_TSC: Final = re.compile(r"(?:(?:rm|rimraf)\s[^&;|]*&&\s*)?tsc\s*")
 _OUTPUT: Final = re.compile(r'"outDir"\s*:\s*"([^"]+)"')
 
@@ -150,39 +142,13 @@ def is_build_tool(code: Mapping[str, bytes], path: str) -> bool:
 
 
 def build_script_name(code: Mapping[str, bytes]) -> str:
-    """Return the name of the script that generates the project's main file, or "".
-
-    That is `build`, or else a script that names the file as its output, or one with a build-like name that
-    runs a compiler.
-    """
-    scripts = read_package_json(code).get("scripts")
-    if not isinstance(scripts, dict):
-        return ""
-    if scripts.get(_BUILD):
-        return _BUILD
-    texts = {name: str(text or "") for name, text in scripts.items()}
-    terminating = {
-        name: text
-        for name, text in texts.items()
-        if not _RUN_SCRIPT_NAME.match(name) and not _NO_OUTPUT_FLAGS.search(text)
-    }
-    output = re.compile(
-        rf"(?:>|\s-o|\s--out[\w-]*)[ =]*(?:\./)?{re.escape(package_main(code) or '/')}(?![\w./-])"
-    )
-    by_output = (name for name, text in terminating.items() if output.search(text))
-    by_name = (
-        name
-        for name, text in terminating.items()
-        if _BUILD_SCRIPT_NAME.match(name) and _COMPILER_COMMAND.search(text)
-    )
-    return next(by_output, "") or next(by_name, "")
+    """Return the name of the script that generates the project's main file, or ""."""
+    return find_build_script(read_package_json(code))
 
 
 def server_build_script(code: Mapping[str, bytes]) -> str:
     """Return the name of the script that builds a web application, as buildpacks choose it, or ""."""
-    scripts = read_package_json(code).get("scripts")
-    names = ("heroku-postbuild", "gcp-build") if isinstance(scripts, dict) else ()
-    return next((name for name in names if scripts and scripts.get(name)), "") or build_script_name(code)
+    return find_server_build_script(read_package_json(code))
 
 
 def uses_development_packages(code: Mapping[str, bytes], command: str) -> bool:

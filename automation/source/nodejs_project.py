@@ -68,11 +68,6 @@ _PLAIN_YARN_SETTING: Final = re.compile(
     r"\s*(?:#.*|(?:nodeLinker|npmRegistryServer|compressionLevel|enable\w+|nmMode):[^{\[]+)?"
 )
 """Lines of .yarnrc.yml that name no file."""
-_SECRET: Final = re.compile(
-    r"^[^#;\n]*(?:_authToken|_auth|_password|npmAuthToken|npmAuthIdent)[\"']?"
-    r"(?:\s*+[=:]|[^\S ]*+ )\s*+[\"']?(?!\$)[^\s\"']",
-    re.MULTILINE,
-)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -110,7 +105,6 @@ def read_packages(code: Mapping[str, bytes], *, git: bool, development: bool = F
 
     `git` says whether the build image has git. `development` includes development dependencies.
     """
-    reject_plaintext_secrets(code)
     locks = [name for name in LOCKS if name in code]
     if "package.json" not in code:
         if locks:
@@ -309,19 +303,6 @@ def _reject_git_dependencies(specs: Mapping[str, Any], *, locked: bool) -> None:
             raise InvalidManifest(
                 f"package.json installs {name} from Git, but the build image has no git; use an archive "
                 "URL (`https://github.com/OWNER/NAME/archive/COMMIT.tar.gz`) or a published version"
-            )
-
-
-def reject_plaintext_secrets(code: Mapping[str, bytes]) -> None:
-    """Raise InvalidManifest for a token in the configuration of a package manager."""
-    for path in code:
-        if path.rpartition("/")[2] in {".npmrc", ".yarnrc", ".yarnrc.yml"} and _SECRET.search(
-            _decode_config_file(code, path)
-        ):
-            raise InvalidManifest(
-                f"{path} contains a plaintext token or password, which would be copied into the image; "
-                "remove and revoke it; provide build credentials with the platform setting "
-                "buildPackagesSecret"
             )
 
 

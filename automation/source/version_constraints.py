@@ -22,6 +22,7 @@ from automation.source.manifest_files import (
     read_package_json,
     read_toml,
 )
+from kn_common.uploads.folders import VERSION_FILES
 
 _SINGLE_VERSION: Final = re.compile(r"(?:cpython-|python-|v|=)?\s*(\d+(?:\.\d+){0,2})")
 """Matches a single version in the format of version managers."""
@@ -165,7 +166,7 @@ def _version_manager_declarations(
 ) -> _VersionDeclarations:
     return [
         (name, _first_line(code, folder / name), _parse_single_version)
-        for name in language_versions.VERSION_FILES[language.name]
+        for name in VERSION_FILES[language.name]
     ]
 
 

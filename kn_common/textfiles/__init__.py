@@ -1,5 +1,5 @@
 """Reads text files from any editor in one consistent way, for all packages."""
 
-from kn_common.textfiles.encoding import UnreadableText, decode, read
+from .encoding import UnreadableText, decode, read
 
 __all__ = ["UnreadableText", "decode", "read"]

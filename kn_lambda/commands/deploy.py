@@ -33,7 +33,7 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import function_names, git
 from kn_lambda.project.function_checks import explain_rejection, find_warnings, translate_spec
 from kn_lambda.project.function_yaml import list_declared_functions, read_manifest
-from kn_lambda.project.gitignore import remedy_for_missing
+from kn_lambda.project.missing_files import remedy_for_missing
 from kn_lambda.terminal.flags import parse_duration
 from kn_lambda.terminal.output import Output
 
@@ -388,7 +388,7 @@ def add_code(
         spec |= code.spec
     else:  # The control plane compares the code with the source's, so it is packed as it was there.
         source = promotion.find_source(service, name, args.from_stage)
-        code = upload(folder, service, name, spec, source.function, output, like=source.name)
+        code = upload(folder, service, name, spec, source.function, output)
         spec |= {**code.spec, "source": source.as_source(code.spec["source"])}
     if "durable" in code.spec:  # Detected in the code.
         data["layers"]["file"] |= {"durable": code.spec["durable"]}

@@ -38,7 +38,7 @@ from kn_lambda.deployments.progress import Progress
 from kn_lambda.deployments.uploads import confirm_overwrite, describe_overwrite, find_current
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import git
-from kn_lambda.project.gitignore import remedy_for_missing
+from kn_lambda.project.missing_files import remedy_for_missing
 from kn_lambda.terminal.function_labels import add_stage_column
 from kn_lambda.terminal.output import Output, sanitize, summarize_names, table
 

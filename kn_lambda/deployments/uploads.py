@@ -1,7 +1,6 @@
 """Uploads a folder's code, unless the control plane already has it."""
 
 import contextlib
-import functools
 import math
 import tempfile
 import threading
@@ -14,15 +13,14 @@ from typing import Any, Final
 from automation.api_types.functions import FunctionJson
 from automation.source.manifest_files import InvalidManifest
 from automation.source.monorepos import FOLDER_FILE
-from automation.source.nodejs_project import reject_plaintext_secrets
+from automation.source.package_credentials import reject_plaintext_credentials
 from automation.specs.manifest import MANIFESTS
 from components.manifests.function import WEB
-from kn_lambda.api import deployed_code
+from kn_common.uploads.exclusions import FUNCIGNORE
 from kn_lambda.api.client import Service
 from kn_lambda.api.transport import RECORD_ONLY, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import durable_functions, git
-from kn_lambda.project.ignore_patterns import FUNCIGNORE
 from kn_lambda.project.monorepo_files import describe_omitted_imports, find_dependencies, merge_contents
 from kn_lambda.project.project_files import Contents, collect_contents, pack
 from kn_lambda.terminal.output import Output, sanitize, summarize_names
@@ -80,13 +78,11 @@ def upload(
     spec: Mapping[str, Any],
     current: FunctionJson | None,
     output: Output,
-    *,
-    like: str = "",
 ) -> Upload:
-    """Upload a function's code. `like` is the function that `current` describes, if that is another one."""
+    """Upload a function's code."""
     with contextlib.ExitStack() as cleanup:
         with _PACKING:
-            code = cleanup.enter_context(pack_code(folder, service, like or name, spec, current, output))
+            code = cleanup.enter_context(pack_code(folder, spec, current, output))
         stored = _store_archive(service, name, code, output)
     fields = {"source": {"type": "s3", "s3": stored}, **code.additions}
     return Upload(fields, code.contents.left_out, code.sources)
@@ -100,25 +96,17 @@ def find_current(service: Service, name: str) -> FunctionJson | None:
 
 @contextlib.contextmanager
 def pack_code(
-    folder: Path,
-    service: Service,
-    name: str,
-    spec: Mapping[str, Any],
-    current: FunctionJson | None,
-    output: Output,
+    folder: Path, spec: Mapping[str, Any], current: FunctionJson | None, output: Output
 ) -> Iterator[PackedCode]:
     """Pack the code into a temporary archive.
 
-    `current` is the result of `find_current` for `name`. Its handler and its files stay in effect.
+    `current` is the result of `find_current`. Its handler stays in effect.
     """
     # An explicit handler applies until another one is specified.
     revisions = current.get("revisions", ()) if current else ()
     deployed_handler = next((revision["handler"] for revision in revisions), None)
-    deployed_files = functools.cache(
-        functools.partial(deployed_code.list_deployed_files, service, name, current)
-    )
     handler = (spec.get("runtime") or {}).get("handler") or (deployed_handler or "").removeprefix(WEB)
-    contents = collect_contents(folder, handler, running=deployed_files)
+    contents = collect_contents(folder, handler)
     additions, notice = durable_functions.infer_durable_spec(
         spec, contents.durable, current.get("configuration", {}) if current else {}
     )
@@ -129,7 +117,7 @@ def pack_code(
     folders = [folder.resolve(), *((folder / link).resolve() for link in contents.linked)]
     with tempfile.TemporaryDirectory() as work_dir:
         if (dependencies := find_dependencies(folder, contents.files.values())).is_needed:
-            contents = merge_contents(folder, contents, dependencies, Path(work_dir), deployed_files)
+            contents = merge_contents(folder, contents, dependencies, Path(work_dir))
             for message in contents.package_notices:
                 output.info(message)
         _reject_plaintext_tokens(contents.files)
@@ -199,10 +187,9 @@ def confirm_overwrite(warnings: Iterable[str], args: Namespace, output: Output) 
 
 def _reject_plaintext_tokens(files: Mapping[str, Path]) -> None:
     """Raise CommandError for a plaintext token, so that it is never sent to the control plane."""
-    settings = (".npmrc", ".yarnrc", ".yarnrc.yml")
     try:
-        reject_plaintext_secrets(
-            {name: path.read_bytes() for name, path in files.items() if name.endswith(settings)}
+        reject_plaintext_credentials(
+            files, lambda paths: ((path, files[path].read_bytes()) for path in paths)
         )
     except InvalidManifest as error:
         raise CommandError(

@@ -41,6 +41,7 @@ from automation.source.start_commands import apply_command, find_start_command
 from automation.specs.variables import variables_of
 from components.manifests.function import OWN_SERVER
 from components.manifests.function_variables import RESERVED
+from kn_common.uploads.gitignore import folders_up_to_root
 from kn_lambda import child_processes, platform_code
 from kn_lambda.dev.copies import copy_files, mirror_project, remove_code
 from kn_lambda.dev.interpreters import Interpreter, select_interpreter, warn_about_version
@@ -53,7 +54,6 @@ from kn_lambda.dev.packages import (
 )
 from kn_lambda.dev.proxy import prepare_proxy
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.project.gitignore import folders_up_to_root
 from kn_lambda.project.monorepo_files import find_dependencies, merge_contents
 from kn_lambda.project.project_files import collect_contents, list_files, read_code
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from automation.source.handler_files import SCRIPTS
 from automation.source.monorepos import FOLDER_FILE
-from kn_lambda.project.gitignore import MODULES
+from kn_lambda.project.project_files import MODULES
 
 
 def find_original(folder: Path, copy: Path) -> Path:

@@ -10,8 +10,8 @@ from dotenv.parser import parse_stream
 
 from components.manifests.function_variables import RESERVED
 from kn_common import textfiles
+from kn_common.uploads.gitignore import folders_up_to_root
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.project.gitignore import folders_up_to_root
 
 _NAMES: Final = (".env", ".env.local")
 """Personal values override shared ones, whichever folder has them."""

@@ -16,7 +16,7 @@ from automation.source.code import in_memory
 from automation.source.handler_files import SCRIPTS
 from automation.source.ignored_files import without_ignored
 from kn_lambda.errors import CommandError
-from kn_lambda.project.gitignore import MODULES
+from kn_lambda.project.project_files import MODULES
 
 _POLL_SECONDS: Final = 0.3
 _SETTLE_SECONDS: Final = 0.05

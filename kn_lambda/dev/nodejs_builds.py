@@ -10,8 +10,7 @@ from typing import Final
 from kn_lambda import child_processes
 from kn_lambda.dev.copies import copy_files, find_original, mirror_project
 from kn_lambda.dev.packages import install_packages, prepend_to_path
-from kn_lambda.project.gitignore import MODULES
-from kn_lambda.project.project_files import stale_build_warning
+from kn_lambda.project.project_files import MODULES
 
 _MULTI_STAGE_DOCKERFILE: Final = re.compile(r"(?s)(FROM \S+ AS build\n.*\n)RUN ([^\n]+)\n(FROM .+)")
 """Captures the build stage's setup, its last command, and the final stage."""
@@ -60,8 +59,6 @@ class NodejsBuild:
             command = self._run_build(stages[2])
             _link_packages(code, packages)  # The build removes them.
             return command
-        if warning := stale_build_warning(self.files):
-            self.report(warning)
         installed = None if self.packages else self._provide_packages(text)
         if installed and is_own_server:  # Its processes resolve symlinks, and would not find the packages.
             mirror_project(self.folder, self.files, code)

@@ -20,8 +20,8 @@ from automation.source.languages import PYTHON, Language
 from kn_lambda import child_processes
 from kn_lambda.config.settings import cache_folder
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.project.gitignore import MODULES
 from kn_lambda.project.monorepo_files import MonorepoDependencies
+from kn_lambda.project.project_files import MODULES
 from kn_lambda.terminal.output import summarize_names
 
 _VENV_FOLDERS: Final = (".venv", "venv")

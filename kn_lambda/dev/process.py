@@ -30,8 +30,7 @@ from kn_lambda.dev.copies import find_original
 from kn_lambda.dev.debugging import Debugger, report_path_mapping
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_yaml import read_manifest
-from kn_lambda.project.gitignore import MODULES
-from kn_lambda.project.project_files import list_files, read_code
+from kn_lambda.project.project_files import MODULES, list_files, read_code
 from kn_lambda.terminal.output import Output
 
 _STARTUP_TIMEOUT_SECONDS: Final = 20

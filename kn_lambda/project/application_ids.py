@@ -7,8 +7,9 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import quote
 
-from kn_lambda.project import git
-from kn_lambda.project.gitignore import normalize_nfc, repository_of
+from kn_common.uploads.exclusions import normalize_nfc
+from kn_common.uploads.git_commands import run_git
+from kn_common.uploads.gitignore import repository_of
 
 _MAX_LENGTH: Final = 256
 _MAX_LOCAL_CLONES: Final = 3
@@ -69,6 +70,6 @@ def _read_remote(repository: Path) -> str:
         return ""
     # Git ignores a repository that another user owns, as in many CI containers, but still reads a named file.
     file = ["--file", ".git/config"] if (repository / ".git").is_dir() else []
-    output = git.run(repository, "config", *file, "--get-regexp", r"^remote\..*\.url$") or b""
+    output = run_git(repository, "config", *file, "--get-regexp", r"^remote\..*\.url$") or b""
     urls = dict(line.partition(" ")[::2] for line in os.fsdecode(output).splitlines())
     return urls.get("remote.origin.url") or next(iter(urls.values()), "")

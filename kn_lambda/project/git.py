@@ -1,24 +1,17 @@
-"""Runs Git, and finds the commit of a folder's code for the function's history."""
+"""Finds the commit of a folder's code for the function's history."""
 
 import os
-import subprocess
 from argparse import Namespace
 from collections.abc import Collection
 from pathlib import Path
 from typing import Any, Final
 
 from automation.api_types.common import CommitJson
+from kn_common.uploads.git_commands import run_git
 
 _TIMEOUT_SECONDS: Final = 5
 """Commit details are optional, so they must not delay a deployment for long."""
 _MAX_FIELD_LENGTH: Final = 200
-_GIT: Final = ("git", "-c", "safe.bareRepository=explicit")
-"""Ignores implicit bare repositories.
-
-A clone can contain one whose configuration makes Git run arbitrary programs.
-"""
-_HOOK_VARIABLES: Final = {"GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX", "GIT_COMMON_DIR"}
-"""Variables that Git sets for hooks. They would override the repository of the requested folder."""
 _FORMAT: Final = "--format=%H%n%an%n%s"
 
 
@@ -76,21 +69,4 @@ def _git_for_paths(paths: Collection[Path], command: str, *options: str) -> str:
 
 def _git_output(folder: Path, *arguments: str) -> str:
     options = ("--literal-pathspecs", "-c", "log.showSignature=false")
-    return (run(folder, *options, *arguments, seconds=_TIMEOUT_SECONDS) or b"").decode("utf-8", "replace")
-
-
-def run(
-    folder: Path, *arguments: str, text: str = "", also: int = 0, seconds: int | None = None
-) -> bytes | None:
-    """Run Git with `text` as input, and return its output.
-
-    Returns None on a timeout or a failure. `also` is an additional exit status that counts as success.
-    """
-    env = {name: value for name, value in os.environ.items() if name not in _HOOK_VARIABLES}
-    env["GIT_OPTIONAL_LOCKS"] = "0"
-    command, stdin = [*_GIT, "-C", str(folder), *arguments], os.fsencode(text)
-    try:
-        result = subprocess.run(command, env=env, input=stdin, capture_output=True, timeout=seconds)
-    except (OSError, subprocess.SubprocessError):
-        return None
-    return result.stdout if result.returncode in (0, also) else None
+    return (run_git(folder, *options, *arguments, seconds=_TIMEOUT_SECONDS) or b"").decode("utf-8", "replace")

@@ -7,9 +7,9 @@ function's.
 
 import os
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
+from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any, Final
 
@@ -20,7 +20,9 @@ from automation.source.manifest_files import InvalidManifest, read_toml
 from automation.source.monorepos import FOLDER_FILE, python_local_paths, workspace_packages
 from automation.source.nodejs_project import LOCKS
 from automation.source.python_dependencies import PROJECT
-from kn_lambda.project.gitignore import references_in, repository_of, uploadable_files
+from kn_common.uploads.exclusions import find_excluded, normalize_nfc
+from kn_common.uploads.gitignore import ignored_in_repository, repository_of
+from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.package_json import (
     MANIFEST,
     PACKAGE_MANAGER_FILES,
@@ -37,6 +39,14 @@ _PYTHON_MANIFESTS: Final = ("pyproject.toml", "requirements.txt", "Pipfile")
 _UV_ROOT_FILES: Final = ("pyproject.toml", "uv.lock", "uv.toml", ".python-version")
 _GO_ROOT_FILES: Final = ("go.work", "go.work.sum")
 _PATH: Final = re.compile(r"(?:(?:file|link|portal):)?(\.\.?/.*)")
+_REFERENCE_PATTERNS: Final[Mapping[str, re.Pattern[str]]] = {
+    "requirements*.txt": re.compile(r"(?m)#.*|^\s*--?[\w-]+[ =]*([^\s;#]+)|(?:file:)?([^\s;#=@]*/[^\s;#]+)"),
+    "pyproject.toml": re.compile(
+        r"#.*|\b(?:path|file|readme|version[-_]file|write[-_]to)\s*=\s*[\"']([^\"']+)",
+    ),
+    "*.go": re.compile(r"(?m)^//go:embed[ \t]+(.+)"),
+}
+"""Patterns whose groups capture references to other files, by file name. They skip comments."""
 
 
 @dataclass
@@ -83,8 +93,7 @@ def find_dependencies(folder: Path, files: Iterable[Path] = ()) -> MonorepoDepen
         parent_files += _existing_files(project_root, patterns)
     # Requirements files reference other files, and Go sources embed files. Other manifests are read below.
     for file in parent_files:
-        names = references_in(file.name, file) if file.suffix in (".go", ".txt", ".toml") else ()
-        for location in [(file.parent / name).resolve() for name in names]:
+        for location in [(file.parent / name).resolve() for name in _list_references(file)]:
             if (
                 location.is_dir()
                 and not folder.is_relative_to(location)
@@ -93,7 +102,7 @@ def find_dependencies(folder: Path, files: Iterable[Path] = ()) -> MonorepoDepen
                 dependencies.packages += [] if location in dependencies.packages else [location]
             elif location.is_file() and location not in parent_files:
                 parent_files.append(location)
-    dependencies.files, dependencies.installed = uploadable_files(repository, parent_files), [*imported.homes]
+    dependencies.files, dependencies.installed = _select_files(repository, parent_files), [*imported.homes]
     queue = [folder, *imported.homes, *dependencies.packages]
     for package in queue:
         try:
@@ -114,6 +123,25 @@ def find_dependencies(folder: Path, files: Iterable[Path] = ()) -> MonorepoDepen
             file for item in needs for file in item.files if file not in dependencies.files
         ]
     return dependencies
+
+
+def _list_references(file: Path) -> Iterator[str]:
+    for kind, pattern in _REFERENCE_PATTERNS.items():
+        if fnmatchcase(file.name, kind) and file.exists():
+            for match in pattern.finditer(file.read_text("utf-8", "replace")):
+                for name in " ".join(match.groups("")).split():
+                    yield re.split(r"[*?\[]", name.removeprefix("all:"))[0]
+
+
+def _select_files(repository: Path, paths: Iterable[Path]) -> list[Path]:
+    """Return the files that are inside a repository and are not excluded from uploads."""
+    inside = [path for path in paths if path.resolve().is_relative_to(repository)]
+    names = {normalize_nfc(path.relative_to(repository).as_posix()): path for path in inside}
+    try:
+        excluded = find_excluded(names, lambda name: b"", ignored_in_repository(repository, names))
+    except ValueError as error:
+        raise CommandError(str(error), Exit.USAGE_ERROR) from error
+    return [path for name, path in names.items() if name not in excluded]
 
 
 def describe_omitted_imports(folder: Path, files: Iterable[Path]) -> str:
@@ -142,15 +170,11 @@ def _searchable_parents(folder: Path, repository: Path) -> list[Path]:
 
 
 def merge_contents(
-    folder: Path,
-    contents: Contents,
-    dependencies: MonorepoDependencies,
-    work_dir: Path,
-    running: Callable[[], Collection[str]] = tuple,
+    folder: Path, contents: Contents, dependencies: MonorepoDependencies, work_dir: Path
 ) -> Contents:
     """Return the function's contents together with its monorepo dependencies.
 
-    `work_dir` receives the marker file. `running` returns the files of the deployed function.
+    `work_dir` receives the marker file.
     """
     folder = folder.resolve()
     root = dependencies.common_root(folder)
@@ -159,15 +183,7 @@ def merge_contents(
         FOLDER_FILE: work_dir / FOLDER_FILE,
         **{file.relative_to(root).as_posix(): file for file in dependencies.files},
     }
-
-    def deployed_files(package: Path) -> Collection[str]:
-        prefix = f"{_relative_name(package, folder)}/"
-        return {name.removeprefix(prefix) for name in running() if name.startswith(prefix)}
-
-    packages = {
-        package: collect_contents(package, is_function=False, running=partial(deployed_files, package))
-        for package in dependencies.packages
-    }
+    packages = {package: collect_contents(package, is_function=False) for package in dependencies.packages}
     by_folder = {folder: contents, **packages}
     for directory, folder_contents in by_folder.items():
         files |= {

@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Final
 
 from automation.specs.manifest import MANIFESTS
-from kn_lambda.project import git
+from kn_common.uploads.exclusions import normalize_nfc
+from kn_common.uploads.git_commands import run_git
 from kn_lambda.project.applications import list_possible_names
 from kn_lambda.project.function_names import DEPENDENCY_FOLDERS
-from kn_lambda.project.gitignore import normalize_nfc
 
 _FOREIGN_MANIFESTS: Final = (
     ("the Serverless Framework", r"serverless\.(?:ya?ml|json)", ""),
@@ -64,7 +64,7 @@ def list_remaining_names(root: Path, functions: Collection[Path]) -> set[str]:
 
 def read_git_exclusions(root: Path) -> Callable[[Path], bool]:
     """Return a test for the subfolders that Git ignores entirely. In an ignored root, none counts."""
-    listed = git.run(root, "ls-files", "-z", "--cached", "--others", "--exclude-standard") or b""
+    listed = run_git(root, "ls-files", "-z", "--cached", "--others", "--exclude-standard") or b""
     files = set(map(Path, normalize_nfc(os.fsdecode(listed)).split("\0")[:-1]))
     folders = {parent for file in files for parent in file.parents}
 

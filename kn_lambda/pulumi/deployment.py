@@ -72,7 +72,7 @@ def hash_source(connection: Connection, name: str, inputs: Properties) -> str:
     file_spec = _read_file_spec(inputs)
     spec, current = _merge(file_spec, inputs.get("spec", {})), find_current(connection, name)
     secrets, _ = resolve_secrets(connection, name, spec.get("secrets") or (), connection.kube_context)
-    with pack_code(Path(inputs["path"]), connection, name, spec, current, Output(quiet=True)) as code:
+    with pack_code(Path(inputs["path"]), spec, current, Output(quiet=True)) as code:
         return hash_json([code.sha256, file_spec, *sorted(secrets.items())])
 
 

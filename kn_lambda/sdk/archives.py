@@ -1,34 +1,34 @@
 """Packs the code of a deployment.
 
-A folder may belong to a customer. Unlike the CLI, this module therefore reads nothing outside it, follows no
-symbolic link, and does not run Git.
+A folder may belong to a customer. Unlike the CLI, this module therefore uploads nothing outside it, follows
+no symbolic link, and does not let Git read its configuration.
 """
 
+import contextlib
 import gzip
 import io
-import json
 import os
 import tarfile
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import IO
 
-from pathspec import GitIgnoreSpec
-
-from kn_lambda.project.ignore_patterns import ENV_FILE_PATTERNS, FUNCIGNORE, GITIGNORE, compile_patterns
+from kn_lambda.platform_code import import_privately
 from kn_lambda.sdk.errors import InvalidRequest
 
-_Rules = list[tuple[Path, GitIgnoreSpec]]
-"""Patterns with the folder that they are relative to. The first match decides."""
+_exclusions = import_privately("kn_common.uploads.exclusions")
+_folders = import_privately("kn_common.uploads.folders")
 
 
 def pack(
     code: Mapping[str, str | bytes] | bytes | IO[bytes] | os.PathLike[str],
-    on_excluded: Callable[[str], object] = lambda path: None,
+    on_excluded: Callable[[str], object] = lambda message: None,
+    find_handler: Callable[[Path], str] = lambda folder: "",
 ) -> bytes:
     """Return an archive of files or of a folder. An archive is returned as it is. Raises InvalidRequest.
 
-    `on_excluded` receives each path that an ignore file excludes.
+    `on_excluded` receives the message that lists a folder's excluded files. `find_handler` returns the
+    handler that is declared for a folder.
     """
     try:
         if not isinstance(code, Mapping | os.PathLike):
@@ -52,7 +52,7 @@ def pack(
             if isinstance(code, Mapping):
                 _add_files(archive, code)
             else:
-                _add_folder(archive, Path(code), on_excluded)
+                _add_folder(archive, Path(code), on_excluded, find_handler)
     except (OSError, ValueError) as error:
         raise InvalidRequest(f"cannot read the code: {error}") from error
     return buffer.getvalue()
@@ -69,34 +69,39 @@ def _add_files(archive: tarfile.TarFile, files: Mapping[str, str | bytes]) -> No
         archive.addfile(member, io.BytesIO(data))
 
 
-def _add_folder(archive: tarfile.TarFile, root: Path, on_excluded: Callable[[str], object]) -> None:
-    defaults = compile_patterns((".git", "__pycache__", *ENV_FILE_PATTERNS))
-    overrides = [*_read_rules(root / FUNCIGNORE), (root, defaults)]
-
-    def add(folder: Path, inherited: _Rules) -> None:
-        rules = [*_read_rules(folder / GITIGNORE), *inherited]
-        for path in sorted(folder.iterdir()):
-            is_folder = not path.is_symlink() and path.is_dir()
-            if _is_ignored(path, "/" * is_folder, [*overrides, *rules]):
-                if not _is_ignored(path, "/" * is_folder, [(root, defaults)]):
-                    on_excluded(path.relative_to(root).as_posix() + "/" * is_folder)
-                continue
-            if not is_folder:
-                archive.add(path, path.relative_to(root).as_posix())
-            elif not (path / "pyvenv.cfg").exists():
-                add(path, rules)
-
-    add(root, [])
+def _add_folder(
+    archive: tarfile.TarFile,
+    root: Path,
+    on_excluded: Callable[[str], object],
+    find_handler: Callable[[Path], str],
+) -> None:
+    files = {_exclusions.normalize_nfc(path.relative_to(root).as_posix()): path for path in _list_files(root)}
+    excluded = _folders.find_excluded_in_folder(root, files, lambda: find_handler(root), is_trusted=False)
+    included = [name for name in files if name not in excluded]
+    for name in included:
+        archive.add(files[name], name)
+    if names := _exclusions.summarize_paths(excluded, included):
+        on_excluded(_exclusions.describe_excluded(", ".join(names[:10]) + ", …" * bool(names[10:])))
 
 
-def _read_rules(path: Path) -> _Rules:
-    if path.is_symlink() or not path.is_file():
-        return []
-    content = path.read_bytes()  # Windows PowerShell writes UTF-16.
-    text = content.decode(json.detect_encoding(content), "replace")
-    return [(path.parent, compile_patterns(text.splitlines()))]
+def _list_files(folder: Path) -> Iterator[Path]:
+    """Yield files and links. The control plane would discard the skipped folders, which can be large."""
+    for path in sorted(folder.iterdir()):
+        if path.name in (".git", "__pycache__"):
+            continue
+        if path.is_symlink() or not path.is_dir():
+            yield path
+        elif not (path / "pyvenv.cfg").exists():
+            yield from _list_files(path)
 
 
-def _is_ignored(path: Path, suffix: str, rules: _Rules) -> bool:
-    matches = (spec.check_file(path.relative_to(base).as_posix() + suffix).include for base, spec in rules)
-    return next((match for match in matches if match is not None), False)
+def read_handler(folder: Path) -> str:
+    """Return the handler in a folder's function.yaml, or "". The control plane reports an invalid file."""
+    import yaml
+
+    for path in (folder / "function.yaml", folder / "function.yml"):
+        with contextlib.suppress(LookupError, TypeError, RecursionError, yaml.YAMLError):
+            if path.is_file() and not path.is_symlink():
+                handler = yaml.safe_load(path.read_bytes())["spec"]["runtime"]["handler"]
+                return handler if isinstance(handler, str) else ""
+    return ""

@@ -1,5 +1,6 @@
 """The Python client of the control plane. See docs/reference/python-client.md."""
 
+import contextlib
 import hashlib
 import json
 import math
@@ -7,8 +8,9 @@ import os
 import re
 import time
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import IO, Any, Final, TypeVar, cast
 
 from kn_lambda.api.responses import Response
@@ -102,16 +104,27 @@ class Client:
         """
         function = _qualify_name(name, stage)
         excluded: list[str] = []
-        archive = archives.pack({"handler.py": code} if isinstance(code, str) else code, excluded.append)
+
+        def find_handler(folder: Path) -> str:
+            if spec is None and not use_function_yaml:
+                with contextlib.suppress(NotFound):
+                    revisions = self.get_function(name, stage=stage)["revisions"]
+                    return str(revisions[0]["handler"] or "").removeprefix("web:") if revisions else ""
+            declared = ((spec or {}).get("runtime") or {}).get("handler")
+            return str(declared or (archives.read_handler(folder) if use_function_yaml else ""))
+
+        files = {"handler.py": code} if isinstance(code, str) else code
+        archive = archives.pack(files, excluded.append, find_handler)
         with translate_errors(DeploymentFailed):
             stored = self._transport.store_archive(function, archive, hashlib.sha256(archive).hexdigest())
         try:
-            return self._deploy(function, {"type": "s3", "s3": stored}, spec, use_function_yaml, timeout)
+            deployment = self._deploy(
+                function, {"type": "s3", "s3": stored}, spec, use_function_yaml, timeout
+            )
         except DeploymentFailed as error:
-            if excluded:
-                names = ", ".join(excluded[:10]) + ", …" * bool(excluded[10:])
-                error.args = (f"{error}\n  excluded: {names} (to include one, add !NAME to .funcignore)",)
+            error.args = ("\n  ".join([str(error), *excluded]),)
             raise
+        return replace(deployment, notes=(*excluded, *deployment.notes))
 
     def promote(
         self,

@@ -16,12 +16,11 @@ from kn_lambda.errors import Exit
 from kn_lambda.project.applications import find_application
 from kn_lambda.project.durable_functions import infer_durable_spec
 from kn_lambda.project.git import commit_of, is_commit_missing
-from kn_lambda.project.gitignore import remedy_for_missing
+from kn_lambda.project.missing_files import remedy_for_missing
 from tests.automation import factories
 from tests.automation.functions.rollouts import CANARY, after_ready, healthy_state, image, run
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import (
-    archive,
     commit,
     containing,
     ctrl_c,
@@ -87,25 +86,11 @@ def test_uploads_function_yaml_only_if_referenced(code, sent, deploy, server):
     assert uploaded(server) == sent
 
 
-OLD, FAILED = archive("parser.py .env data/rates.json"), READY | {"failure": "it failed to start"}
-IN_A_MONOREPO = archive("apps/orders/parser.py apps/orders/.env", {".funcfolder": "apps/orders"})
-
-
-@cases(
-    as_before=([READY], [OLD], "", ".env data/rates.json"),
-    monorepo=([READY], [IN_A_MONOREPO], "", ".env"),
-    one_decided=([READY], [OLD], ".env\n", "data/rates.json"),
-    not_had=([READY], [archive("parser.py")], "", ""),
-    not_kept=([READY], [json_response(404, error="it is not kept")], "", ""),
-    newest_failed=([FAILED, READY | {"revision": 1}], [OLD], "data/", ".env"),
-    new=([], [], "", ""),
-)
-def test_keeps_deployed_files_unless_funcignore_excludes(revisions, code, own, kept, deploy, server):
-    write_files(".", ".env data/rates.json", {".gitignore": "data/", ".funcignore": own})
-    err = deploy("", json_response(revisions=revisions), *code, *UPLOAD, ENOUGH).err
-    assert uploaded(server) & {".env", "data/rates.json"} == {*kept.split()}
-    listed = err.partition("included because the deployed function has them: ")[2].partition(" (")[0]
-    assert listed.replace("data/", "data/rates.json") == ", ".join(kept.split())
+def test_excludes_files_that_the_deployed_function_has(deploy, server):
+    write_files(".", ".env data/rates.json", {".gitignore": "data/"})
+    err = deploy("", json_response(revisions=[READY]), *UPLOAD, ENOUGH).err
+    assert not uploaded(server) & {".env", "data/rates.json"}
+    assert "excluded: .env, data/ (" in err
 
 
 @cases(

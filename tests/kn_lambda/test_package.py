@@ -32,7 +32,7 @@ def test_plain_install_is_small_and_namespaced(wheel, tmp_path):
 
     names = {path.name for path in installed.packages.iterdir() if "info" not in path.name and path.is_dir()}
     parsers = {"tree_sitter", "tree_sitter_javascript", "tree_sitter_typescript"}
-    libraries = {"yaml", "_yaml", "packaging", "pathspec", "dotenv", "semantic_version"}
+    libraries = {"yaml", "_yaml", "packaging", "dotenv", "semantic_version"}
     assert names - parsers - libraries <= {"kn_lambda", "__pycache__"}
     source = installed.packages / "kn_lambda" / "_source"
     assert (source / "engine" / "__main__.py").exists()

@@ -1,5 +1,6 @@
 """Tests which files of a folder are uploaded, with and without Git."""
 
+import io
 import os
 import shutil
 import tarfile
@@ -9,6 +10,7 @@ import pytest
 
 from kn_lambda.project.git import commit_of
 from kn_lambda.project.project_files import collect_contents, list_files, pack
+from kn_lambda.sdk import archives
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import NODEJS, PYTHON, git, handlers, raises_command_error, tree, write_files
 
@@ -35,6 +37,11 @@ def ignoring(*patterns):
     return {".gitignore": "\n".join(patterns)}
 
 
+def packed_by_client(folder, handler=""):
+    with tarfile.open(fileobj=io.BytesIO(archives.pack(folder, find_handler=lambda _: handler))) as archive:
+        return set(archive.getnames())
+
+
 NESTED = ignoring("*.csv") | {"lib/.gitignore": "!good.csv\n/own"}
 FUNCIGNORE = ignoring("conf/") | {".funcignore": "tests/\n!conf/key.pem\n!.env\n"}
 CRLF_IGNORE = {".gitignore": "*.pem\r\nGrüße.txt\r\ndata/*\r\n!data/ok\r\n"}
@@ -49,6 +56,8 @@ TOOL_FILES = tree(
     settings=(tree("sub/.env"), ".env.example", ".env .env.local .envrc sub/"),
     another_language=(tree(TOOL_FILES, "node_modules/ms/index.js"), "", "node_modules/"),
     the_own_file_decides=(tree(FUNCIGNORE, "tests/test_it.py"), "conf/key.pem .env", "conf/other.pem tests/"),
+    parent_is_ignored=(tree(ignoring("keys/", "!*.json"), "keys/a.json"), "a.json", "keys/"),
+    ignored_funcignore=(tree(ignoring("old/"), {"old/.funcignore": "!.env"}, "old/.env"), "", "old/"),
     invalid_lines=(ignoring("!", "\\", "[z-a]", "[[:x:]]", "*.pem"), "", "a.pem"),
 )
 def test_excludes_and_lists_ignored_files(files, sent, left_out, project):
@@ -65,28 +74,49 @@ def test_excludes_and_lists_ignored_files(files, sent, left_out, project):
 
 
 MAIN = tree({"package.json": '{"main": "dist/index.js"}'}, handlers("dist/index.js"), "dist/lib/a.js build/x")
-EXPORTS = tree({"package.json": '{"exports": {".": {"import": "./out/a.mjs"}}}'}, handlers("parser.js"))
 COMPILED = tree({"package.json": '{"main": "index"}'}, handlers("index.js"), "lib/a.ts lib/a.js")
-WHEELS = PARSER | {"requirements.txt": "-r more.txt\nx @ file:wheels/x.whl\n"}
+WHEELS = PARSER | {"requirements.txt": "# see secrets/README\n-r more.txt\nx @ file:wheels/x.whl\n"}
 EMBEDS = {"parser.go": "package p\n//go:embed web/* all:data\n", "go.mod": "module x\nreplace y => ./gen"}
 IMAGE = {"Dockerfile": "FROM x\nCOPY . .\nCOPY app cfg /app/\n"}
+COPIES = {
+    "Dockerfile": "FROM x\n# COPY a a\nCOPY --from=build b b\nCOPY * c/gone.py ./\n"
+    'copy --chown=1 \\\n  ./d/*.jar /\nCOPY ["e f", "/e"]\nCOPY .env .\n'
+}
+BUILT = '{"main": "dist/index.js", "scripts": {"build": "tsc"}, "devDependencies": {"typescript": "5"}}'
+WITH_SCRIPT = {"package.json": BUILT} | handlers("dist/index.js src/index.js")
+WITH_PATHS = {"package.json": '{"main": "keys/gone.js", "scripts": {"a": "./keys/a.sh"}}'} | handlers(
+    "index.js"
+)
 VERSIONS = PARSER | {".python-version": "3.13", "app/.nvmrc": "24", "out/.nvmrc": "24"}
 
 
 @cases(
     main=(MAIN, "dist/a.pem dist/.env", "dist/ *.pem build lib", "", "build/ dist/.env dist/a.pem"),
-    exports=(EXPORTS, "out/a.mjs out/b.mjs", "out", "", ""),
     compiled=(COMPILED, "local.json secrets/a.js", "*.js local.json secrets/", "", "local.json secrets/"),
     handler=(handlers("build/app/main.py"), "build/app/lib.py", "build", "build.app.main.handler", ""),
-    requirements=(WHEELS, "wheels/x.whl wheels/y.whl more.txt", "wheels/ more.txt", "", "wheels/y.whl"),
-    go=(EMBEDS, "web/a data/b gen/go.mod a.log", "web data gen *.log", "", "a.log"),
+    requirements=(
+        WHEELS,
+        "wheels/x more.txt secrets/a",
+        "wheels more.txt secrets",
+        "",
+        "more.txt secrets/ wheels/",
+    ),
+    go=(EMBEDS, "web/a data/b gen/go.mod", "web data gen", "", "data/ gen/ web/"),
+    paths=(WITH_PATHS, "keys/a.sh keys/a.js", "keys", "", "keys/"),
+    mistyped=(PARSER, "keys/a.py", "keys", "keys.handler", "keys/"),
+    built=(WITH_SCRIPT, "", "dist", "", "dist/"),
+    built_handler=(WITH_SCRIPT, "", "dist", "dist/index.handler", "dist/"),
+    python_with_assets=(WITH_SCRIPT | handlers("out/a.py"), "", "dist out", "out.a.handler", "dist/"),
+    copies=(COPIES | {"e f": ""}, "a b c/x d/a.jar d/key .env", "a b c d e?f", "", ".env a b c/ d/key"),
     dockerfile=(IMAGE, "app/x cfg key", "app cfg key", "", "key"),
     versions=(VERSIONS, "app/a.py", ".python-version .nvmrc .venv out", "", "out/"),
-    not_installed=(handlers("parser.js"), "node_modules/ms/index.js", "node_modules", "", ""),
+    not_installed=(handlers("parser.js"), "node_modules/ms/index.js", "node_modules", "", "node_modules/"),
 )
-def test_includes_required_files_despite_gitignore(files, empty, ignored, handler, left_out, project):
+def test_cli_and_client_include_the_same_ignored_files(files, empty, ignored, handler, left_out, project):
     write_files(project, files, empty, ignoring(*ignored.split()))
-    assert collect_contents(project, handler).left_out == left_out.split()
+    contents = collect_contents(project, handler)
+    assert contents.left_out == left_out.split()
+    assert packed_by_client(project, handler) == contents.files.keys()
 
 
 def test_includes_ignored_folder_when_requested(project):
@@ -102,6 +132,16 @@ def test_honors_nested_repository_ignores(repository):
     git(repository, "add", "--force", "fn/b.pem")
     git(write_files(folder / "lib", ignoring("key"), "key x"), "init")
     assert collect_contents(folder).left_out == ["a.pem", "lib/key", "local.json", "notes"]
+    assert packed_by_client(folder) == list_files(folder).keys()
+    assert packed_by_client(repository) == list_files(repository, "fn.parser.handler").keys()
+
+
+def test_client_does_not_let_git_read_the_configuration_in_a_folder(repository, home):
+    write_files(repository, PARSER, ignoring("*.pem"), "a.pem b.pem")
+    git(repository, "add", "--force", "b.pem")
+    git(repository, "config", "core.fsmonitor", f"touch '{home / 'ran'}'; false")
+    assert packed_by_client(repository) == {".gitignore", "b.pem", "parser.py"}
+    assert not (home / "ran").exists()
 
 
 @cases(
@@ -244,27 +284,6 @@ def test_excludes_external_or_cyclic_symlink(target, in_git, foreign, orders):
     assert (
         not foreign or f"excluded: {foreign} (links are followed only within the same Git" in contents.notices
     )
-
-
-BUILT = '{"main": "dist/index.js", "scripts": {"build": "tsc"}, "devDependencies": {"typescript": "5"}}'
-
-
-@cases(
-    ("src/index.ts", BUILT, True),
-    ("src/index.test.ts", BUILT, False),
-    ("dist/prices.js", BUILT, False),
-    ("src/index.ts", '{"main": "dist/index.js"}', False),
-    ("src/index.ts", BUILT.replace("dist/index.js", "src/index.ts"), False),
-)
-def test_warns_of_stale_build_output(changed, package, is_reported, here):
-    files = tree("dist/index.js dist/prices.js src/index.ts src/index.test.ts", {"package.json": package})
-    write_files(here, files)
-    for name in files:
-        os.utime(name, (2000, 2000) if name == changed else (1000, 1000))
-    assert (
-        "dist/ is older than src/index.ts: run `npm run build`" in collect_contents(here).notices
-    ) is is_reported
-    assert "older" not in collect_contents(write_files(here, {".funcignore": "dist/\n"})).notices
 
 
 DURABLE = "from aws_durable_execution_sdk_python import durable_execution as d\n@d\ndef handler(e, c): ...\n"

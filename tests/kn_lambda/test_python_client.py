@@ -153,8 +153,21 @@ def test_failed_deployment_names_the_ignored_files(plane, tmp_path):
     (tmp_path / ".gitignore").write_text("dist/", "utf-16")
     plane.answers = [Response(200, {"bucket": "b", "key": "k"}), Response(400, {"error": "no handler"})]
 
-    with pytest.raises(DeploymentFailed, match=r"no handler\n  excluded: dist/ \("):
-        plane.client.deploy(NAME, tmp_path)
+    with pytest.raises(DeploymentFailed, match=r"no handler\n  excluded: .env, dist/ \("):
+        plane.client.deploy(NAME, tmp_path, spec={})
+
+
+@pytest.mark.parametrize(
+    "options", [{}, {"spec": {"runtime": {"handler": "out.app.run"}}}, {"use_function_yaml": True}]
+)
+def test_ignored_handler_is_uploaded_wherever_it_is_declared(plane, tmp_path, options):
+    manifest = "spec: {runtime: {handler: out.app.run}}" if "use_function_yaml" in options else ""
+    write_files(tmp_path, "out/app.py keys/a.py", {".gitignore": "out\nkeys", "function.yaml": manifest})
+    plane.answers = [] if options else [Response(200, {"revisions": [{"handler": "out.app.run"}]})]
+    plane.answers += [Response(200, {"bucket": "b", "key": "k"}), Response(400, {"error": "it failed"})]
+
+    with pytest.raises(DeploymentFailed, match=r"excluded: keys/ \("):
+        plane.client.deploy(NAME, tmp_path, **options)
 
 
 @pytest.mark.parametrize(

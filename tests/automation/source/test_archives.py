@@ -78,7 +78,7 @@ def unpacked(*archive):
 
 
 ODD = ("texts/Grüße.txt", "Q&A #1 - don't delete!.txt", "prices~2024.csv", "vendor/modules.txt")
-HIDDEN = (".env", ".npmrc", ".python-version", ".yarn/releases/yarn.cjs")
+HIDDEN = (".env.example", ".npmrc", ".python-version", ".yarn/releases/yarn.cjs")
 PARSER = {"parser.py": CODE, "bin/hello": SCRIPT, "lib/data.bin": bytes(range(256)) * 4200}
 PARSER |= dict.fromkeys((*ODD, *HIDDEN), b"1")
 LEFTOVERS = """.DS_Store lib/.DS_Store Thumbs.db lib/Desktop.ini .parser.py.swp parser.py~ ~$prices.xlsx
@@ -295,11 +295,9 @@ def test_name_in_a_code_page_is_decoded_or_reported(has_unicode_path):
         )
 
 
-def test_notes_name_files_that_were_not_meant_for_the_image():
-    files = code("parser.py .env .env.example code.zip tests/a.py a.log b.log")
-    notes = upload_notes.describe_files(files.with_file(".funcignore", b"tests/\r\n*.log\r\n!b.log"))
-    starts = "the image contains .env;", "the image contains a.log, tests,", "not extracted: code.zip;"
-    assert all(note.startswith(start) for note, start in zip(notes, starts, strict=True))
+def test_notes_name_an_archive_beside_code():
+    (note,) = upload_notes.describe_files(code("parser.py code.zip"))
+    assert note.startswith("not extracted: code.zip;")
 
 
 def test_notes_name_files_that_only_windows_reads_correctly():

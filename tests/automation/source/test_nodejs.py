@@ -132,7 +132,7 @@ def compiled(files=SOURCE, **package):
     return {"package.json": json.dumps(TSC | package), **files}
 
 
-NO_COMPILER, TOKEN = "npm install --save-dev typescript", "//a.b/:_authToken=abc"
+NO_COMPILER = "npm install --save-dev typescript"
 
 
 @cases(
@@ -145,9 +145,6 @@ NO_COMPILER, TOKEN = "npm install --save-dev typescript", "//a.b/:_authToken=abc
     (project({"package.json": b"\xff"}), "save it as UTF-8"),
     (project({"package.json": "[]"}), "package.json is not a valid npm manifest"),
     (project(dependencies=["a"]), "package.json is not a valid npm manifest"),
-    (project({".npmrc": TOKEN}), ".npmrc contains a plaintext token"),
-    (project({".npmrc": TOKEN.encode("utf-16")}), ".npmrc contains a plaintext token"),
-    (project({".yarnrc.yml": 'npmAuthToken: "abc"'}), ".yarnrc.yml contains a plaintext token"),
     (project(dependencies={"a": "git+https://a.b/c.git"}), "installs a from Git"),
     (project(dependencies={"a": "owner/name#main"}), "installs a from Git"),
     (compiled(devDependencies={}), NO_COMPILER),
