@@ -109,10 +109,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     throttle, clients = Throttle(), Resources()
     automation.charge_returned_events = charge_returned_events
     data_access = functools.partial(
-        DataAccess,
-        lookups=automation.lookups,
-        live_status=automation.live_status,
-        logs=automation.correlated_logs,
+        DataAccess, live_status=automation.live_status, logs=automation.correlated_logs
     )
     cloud_events = CloudEventHandler(
         automation.handle,
@@ -222,9 +219,11 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     ]
     ports = routing.Ports(functions=settings.durable_port, broker=settings.broker_port, api=settings.api_port)
     read_runs = functools.partial(service.read, limit_bytes=durable_sdk_api.MAX_BYTES)
-    is_restricted = functools.partial(durable_sdk_api.is_data_restricted, service, automation.durable_runs)
     aws_endpoints = durable_sdk_api.endpoints(
-        lambda: automation.durable_runs, read_runs, is_restricted, event_quota.charge
+        lambda: automation.durable_runs,
+        read_runs,
+        lambda request: not request.state.holder.sees_data,
+        event_quota.charge,
     )
     routes = [
         *routing.build_routes(

@@ -454,7 +454,7 @@ def _crash_conditions(description: FunctionJson, last_exit: "ProcessExit | None"
             yield Condition(
                 reason=Reason.CRASHING,
                 title="The function keeps crashing",
-                cause=last_exit.why.partition(": ")[0],  # The rest is from its log, and may have masked data.
+                cause=last_exit.why.partition(": ")[0],  # The rest is from its log, and may have event data.
                 note="Until an invocation completes, it restarts about once a minute.",
                 remedies=(log, edit_code_remedy(description)),
             )

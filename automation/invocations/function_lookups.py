@@ -1,18 +1,14 @@
 """Looks up a function's name, pods and settings for a request, without blocking the event loop."""
 
-from collections.abc import Iterable
-
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.events.model import FunctionId
 from automation.function_stacks.names import FunctionNames
 from automation.functions import program
-from automation.functions.state import FunctionState
 from automation.invocations.capacity_monitor import CapacityMonitor
 from automation.invocations.invoker import require_deployment
 from automation.invocations.state_cache import FunctionStateCache
 from automation.runs.pods import Peer, PodIdentity
-from automation.runs.redaction import find_masked
 from automation.settings import AutomationSettings
 
 
@@ -66,10 +62,3 @@ class FunctionLookups:
             # One request makes Knative keep asking for an instance. The other events wait in the backlog.
             settings |= {"waits_for_capacity": True} | ({} if shortage.has_instance else {"concurrency": 1})
         return settings
-
-    async def find_masked(self, functions: Iterable[FunctionId]) -> frozenset[FunctionId]:
-        """Return the functions whose data needs the `data` permission everywhere. Raises Saturated."""
-        return await self._readers.call(find_masked, functions, self._read_state, self._settings)
-
-    def _read_state(self, function: FunctionId) -> FunctionState:
-        return self._names.read(function).state

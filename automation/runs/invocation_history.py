@@ -39,7 +39,7 @@ from automation.runs.invocation_records import (
     merge_invocations,
 )
 from automation.runs.record import Run
-from automation.runs.redaction import find_masked, redact_run
+from automation.runs.redaction import redact_run
 from automation.runs.starts import summarize_starts
 from automation.runs.store import MAX_LIMIT, Page, Query, RunStore
 from automation.settings import AutomationSettings
@@ -191,12 +191,10 @@ class InvocationHistory:
             runs[invocation.entry.run_id] = (
                 replace(run, data=run.data or invocation.data) if run else invocation
             )
-        searched = (run.function for run in runs.values() if wanted.text and not wanted.with_data)
-        masked = find_masked(searched, self._get_state, self._settings, self._system)
         by_key = {
             record.sort_key(run, of_one=query.is_single_function): run
             for run in runs.values()
-            if wanted.matches(redact_run(run) if run.function in masked else run)
+            if wanted.matches(redact_run(run) if wanted.text and not wanted.with_data else run)
         }
         if wanted.slowest:
             slowest_first = sorted(by_key.values(), key=lambda run: -(run.entry.duration_ms or 0))

@@ -33,7 +33,7 @@ from automation.outbox.sinks import EventRejected, GuardedSink
 from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.periodic.task_leases import TaskLease
 from automation.runs.failure_summary import FAILURE_WINDOW
-from automation.runs.redaction import find_masked, redact_run
+from automation.runs.redaction import redact_run
 from automation.runs.summary_store import SummaryStore
 from automation.settings import AutomationSettings
 from automation.status.crash_loops import CrashLoops
@@ -175,11 +175,9 @@ class HealthAlerts:
                 return last.condition
         condition = None
         if failures := self.summaries.read(function).describe(now):
-            state = self.get_state(function)
-            is_masked = find_masked([function], lambda _: state, self.settings)
-            runs = [(redact_run(run) if is_masked else run).as_json() for run in failures.runs]
+            runs = [redact_run(run).as_json() for run in failures.runs]  # Alerts leave the platform.
             observed = Observed(now=now, failed=runs, has_more=failures.has_more)
-            condition = status_of(describe(state), observed).first(Reason.CALLS_FAILED)
+            condition = status_of(describe(self.get_state(function)), observed).first(Reason.CALLS_FAILED)
         self._checks[function] = _FailureCheck(now, mark, condition)
         return condition
 

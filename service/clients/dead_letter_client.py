@@ -130,7 +130,7 @@ class DeadLetterGateway:
         document = json.loads(response.body)
         for letter in (document, *document.get("letters", ())):
             await self._name_receiver(letter)
-        visible = await self._data_access(request).dead_letters(self._add_exit_reason(document))
+        visible = self._data_access(request).dead_letters(self._add_exit_reason(document))
         return replace(response, body=bytes(JSONResponse(visible).body))
 
     async def purge_stage(self, sessions: Sessions, tenant_id: str) -> None:

@@ -110,7 +110,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         )
         run_page = await console.run_api.runs.list(query)
         failed = [run for run in run_page.runs if run.state == FAILED]
-        return [run.as_json() for run in await console.data_access(request).runs(failed)]
+        return [run.as_json() for run in console.data_access(request).runs(failed)]
 
     async def list_failures(request: Request) -> Response:
         if request.query_params.get("cause"):

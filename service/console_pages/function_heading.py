@@ -18,5 +18,5 @@ async def load_heading(console: Console, request: Request) -> dict[str, Any]:
     description, expires_at = await asyncio.gather(
         require_function(function, console.live_status.describe), console.read_expiry(request.state.scope)
     )
-    visible = await console.data_access(request).description(description)
+    visible = console.data_access(request).description(description)
     return {"name": str(function), "found": visible, "expires_at": expires_at}

@@ -156,7 +156,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         if chooses_stage:
             scope = _choose_stage(summaries, scope_of(request, remembered))
         own = [summary for summary in summaries if scope.includes(summary["third_party_id"])]
-        own = await console.data_access(request).summaries(own)
+        own = console.data_access(request).summaries(own)
         groups = FunctionGroups.of(
             own, text=query.text, after=after, limit=query.limit if "limit" in parameters else PAGE_SIZE
         )

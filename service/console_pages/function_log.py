@@ -98,7 +98,7 @@ class RecentLines:
         """Return the newest lines that pass a filter. Never raises."""
         try:
             all_lines, unread = await self._reading.get(function)
-            visible = await access.lines(function, all_lines)
+            visible = access.lines(all_lines)
         except PlatformError as error:
             return LogPanel(instead=f"Unavailable: {error.message}")
         lines = [(to_log_line(function, pod_line), pod_line) for pod_line in reversed(visible)]

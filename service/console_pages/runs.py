@@ -377,7 +377,7 @@ async def find_failed_invocations(
         if len(runs) >= MAX_RETRIED or not page.after:
             break
         query = replace(query, after=page.after)
-    runs = await api.data_access(request).runs(runs)
+    runs = api.data_access(request).runs(runs)
     if like:
         groups = group_failures(run.as_json() for run in runs)
         matching_ids = {member["id"] for group in groups for member in group.runs if group.has(like)}

@@ -21,7 +21,6 @@ from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
 from automation.runs.redaction import WITHHELD
 from service.auth.tokens import RIGHTS, Tokens
-from service.dependencies import ServiceDependencies
 from service.http.errors import error_body, error_headers
 from service.http.request_body import ReadBody
 from service.http.responses import JSONResponse
@@ -40,20 +39,10 @@ _SIGV4_CREDENTIAL: Final = re.compile(r"AWS4-HMAC-SHA256 +Credential=(.+?)/[0-9]
 Operation = Callable[[Request, bytes], Awaitable[Response]]
 
 
-async def is_data_restricted(service: ServiceDependencies, runs: DurableRuns, request: Request) -> bool:
-    """Return whether a request's sender may not see the data of the requested run."""
-    access = service.data_access(request)
-    return not access.sees_data and await access.is_restricted(await runs.function_of(_run_id(request)))
-
-
-async def _restrict_all(request: Request) -> bool:
-    return True
-
-
 def endpoints(
     runs: Callable[[], DurableRuns],
     read: ReadBody,
-    is_restricted: Callable[[Request], Awaitable[bool]] = _restrict_all,
+    is_restricted: Callable[[Request], bool] = lambda request: True,
     charge_event: Callable[[str], None] = lambda tenant: None,
 ) -> list[Endpoint]:
     """Return the endpoints. Descriptions and histories omit a run's data if `is_restricted`.
@@ -99,14 +88,14 @@ def endpoints(
 
     async def describe(request: Request, raw: bytes) -> Response:
         execution = await runs().describe(await find_own_run(request))
-        return JSONResponse(_redact_execution(execution) if await is_restricted(request) else execution)
+        return JSONResponse(_redact_execution(execution) if is_restricted(request) else execution)
 
     async def history(request: Request, raw: bytes) -> Response:
         query = request.query_params
         events = await runs().history(await find_own_run(request))
         if query.get("ReverseOrder") == "true":
             events.reverse()
-        if query.get("IncludeExecutionData") == "false" or await is_restricted(request):
+        if query.get("IncludeExecutionData") == "false" or is_restricted(request):
             events = [_without_data(event) for event in events]
         offset, limit = _parse_paging(request)
         limit = limit or 1000

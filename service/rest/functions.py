@@ -100,7 +100,7 @@ def endpoints(
             if request.state.holder.tenant
             else live_status.page(query)
         )
-        summaries = await service.data_access(request).summaries(page.functions)
+        summaries = service.data_access(request).summaries(page.functions)
         names = sorted({stack.format_name(query.third_party_id) for stack in page.unreadable})
         omitted = {"unreadable": names} if names else {}
         return parameters.page_response("functions", summaries, page.after, **omitted)
@@ -147,7 +147,7 @@ def endpoints(
 
     async def with_status(request: Request, description: FunctionJson, *, is_live: bool = True) -> Response:
         access = service.data_access(request)
-        visible = await access.description(description)
+        visible = access.description(description)
         status = await access.status(description) if is_live else status_of(visible)
         body: FunctionJson = {**visible, "status": status.as_json()}
         return JSONResponse(body, headers={"etag": _etag(description)})

@@ -141,7 +141,7 @@ def log_response(
     if query is None or request.method == "HEAD":
         return Response(media_type=content_type) if query else Response(status_code=204)
     access = service.data_access(request)
-    log = _VisibleLog(function_logs.open(function, query), function, access, service.throttle)
+    log = _VisibleLog(function_logs.open(function, query), access, service.throttle)
     write = partial(_format_events if content_type == EVENTS else _format_text, is_of_run=bool(run.event))
     return LogResponse(log, content_type, write, service.health)
 
@@ -165,18 +165,15 @@ def _parse_query(request: Request, allowed: Mapping[str, Syntax], run: Query) ->
 class _VisibleLog:
     """A function's log, redacted for one reader. Masks are rechecked for each chunk of a stream."""
 
-    def __init__(
-        self, log: Log[LogBatch], function: FunctionId, access: DataAccess, throttle: Throttle
-    ) -> None:
+    def __init__(self, log: Log[LogBatch], access: DataAccess, throttle: Throttle) -> None:
         self._log = log
-        self._function = function
         self._access = access
         self._throttle = throttle
 
     async def read(self, patience_seconds: float) -> LogBatch | None:
         await self._throttle.pause()
         part = await self._log.read(patience_seconds)
-        return part and replace(part, lines=tuple(await self._access.lines(self._function, part.lines)))
+        return part and replace(part, lines=tuple(self._access.lines(part.lines)))
 
     def close(self) -> None:
         self._log.close()
@@ -198,7 +195,7 @@ class _VisibleStageLog:
         for function, line in part.lines:
             by_function[function].append(line)
         for function, lines in by_function.items():
-            visible += (CorrelatedLine(function, line) for line in await self._access.lines(function, lines))
+            visible += (CorrelatedLine(function, line) for line in self._access.lines(lines))
         return replace(part, lines=tuple(sorted(visible, key=lambda item: item.line.at)))
 
     def close(self) -> None:

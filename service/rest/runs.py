@@ -42,7 +42,7 @@ from service.auth.tenant_scope import select_tenant
 from service.clients import dead_letter_client
 from service.dependencies import ServiceDependencies
 from service.http.cloudevents import STRUCTURED_HEADERS, read
-from service.http.errors import NotFound, StateConflict
+from service.http.errors import AccessDenied, NotFound, StateConflict
 from service.http.request_body import read_object
 from service.http.request_context import RequestContext
 from service.http.responses import JSONResponse
@@ -134,24 +134,23 @@ def endpoints(service: RunDependencies, durable_checks: CompatibilityChecker) ->
         )
 
     async def check(request: Request) -> Response:
-        return await report_response(request, await durable_checks.check(function_from_path(request)))
+        return report_response(request, await durable_checks.check(function_from_path(request)))
 
     async def move(request: Request) -> Response:
         user_name = request.state.holder.name
-        return await report_response(
-            request, await durable_checks.move(function_from_path(request), user_name)
-        )
+        return report_response(request, await durable_checks.move(function_from_path(request), user_name))
 
-    async def report_response(request: Request, report: Mapping[str, Any]) -> Response:
-        is_restricted = await service.data_access(request).is_restricted(function_from_path(request))
-        return JSONResponse(redact_report(report) if is_restricted else report)
+    def report_response(request: Request, report: Mapping[str, Any]) -> Response:
+        return JSONResponse(report if request.state.holder.sees_data else redact_report(report))
 
     async def get_replay_requests(request: Request) -> Response:
         """Return the replay requests that a client runs against undeployed code."""
         requests = await durable_checks.replay_inputs(function_from_path(request))
         # They contain complete journals, because replaying redacted ones would give wrong verdicts.
-        if requests:
-            await service.data_access(request).require(function_from_path(request))
+        if requests and not request.state.holder.sees_data:
+            raise AccessDenied(
+                "reading the data of runs requires the `data` permission; request a token with rights=data"
+            )
         return JSONResponse({"questions": requests})
 
     async def evaluate_replays(request: Request) -> Response:
@@ -216,7 +215,7 @@ async def get_requested_run(service: RunDependencies, request: Request) -> Run:
             "run not found: it does not exist, it has expired, or the ID prefix is ambiguous; GET "
             "/runs lists all runs"
         )
-    (visible,) = await service.data_access(request).runs([run])
+    (visible,) = service.data_access(request).runs([run])
     return visible
 
 

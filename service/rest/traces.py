@@ -32,7 +32,7 @@ async def describe_trace(
 ) -> TraceJson:
     """Return a run's trace as JSON, redacted as needed for the sender. Raises PlatformError."""
     trace = await service.readers.call(find_trace, run)
-    nodes = build_tree(await service.data_access(request).runs(trace.runs))
+    nodes = build_tree(service.data_access(request).runs(trace.runs))
     # Only its journal or its pod tells whether a run that has started is waiting.
     started = [node.run for node in nodes if node.run.state == RUNNING]
     states = {observed["id"]: observed["state"] for observed in await service.live_status.runs(started)}

@@ -36,7 +36,7 @@ class Recorder:
         self.dependencies = {"storage": "ok", "cluster": "ok", "state": "ok"}
         self.event_queues = SimpleNamespace(stats=Stats(queue_depth=3, active=2, workers=8, limit=100))
         self.live_status = SimpleNamespace(describe=AsyncMock(return_value=None))
-        self.lookups = SimpleNamespace(find_masked=AsyncMock(return_value=frozenset()))
+        self.lookups = None
         self.deps = Mock(tenants=Mock(load=AsyncMock()))
         self.stored_tokens = None
         self.gate = asyncio.Event()

@@ -175,7 +175,7 @@ async def test_run_page_shows_question_read_only_for_readers(browser, refunds, r
     assert re.search(r"read [\d:]+ {&#34;order&#34;: 7} finance is waiting for a response", text)
     assert " style=" not in page.text
 
-    refunds.write_tokens("rights=read")
+    refunds.write_tokens("rights=data")
     text = page_text(await browser.get(page.url))
     assert (QUESTION in text, "Respond yes" in text, "Cancel" in text) == (True, False, False)
 

@@ -208,6 +208,6 @@ async def test_example_posts_an_alert_to_slack(owner, other_program, monkeypatch
 
     assert other_program.requests[0].body["text"].splitlines() == [
         ":warning: tp1/p1 is failing",
-        "1 invocation failed: KeyError: '&lt;GBP&gt;'",
+        "1 invocation failed: KeyError: [needs the data permission]",
         "kn-lambda describe tp1/p1",
     ]

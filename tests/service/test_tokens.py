@@ -220,6 +220,7 @@ async def test_callback_ids_are_hidden_from_readers_and_logs(caller, refunds, ru
     other = await begin(caller, "order-8", f"ask at\n{callback}")  # the callback ID is passed to another run
     refunds.pods.write("pod-a", time.time() - START_EPOCH, f"asked {callback}", function=REFUNDS)
     callback_path = f"{AWS}/durable-execution-callbacks/{{}}/succeed".format
+    refunds.write_tokens("rights=deploy", "analyst-0123456789 rights=data")
 
     for path in [
         f"{AWS}/durable-executions/x/{run}/history",
@@ -231,14 +232,14 @@ async def test_callback_ids_are_hidden_from_readers_and_logs(caller, refunds, ru
     ]:
         full_text, reader_text = (
             (await caller.get(path)).text,
-            (await caller.get(path, headers=bearer("reader"))).text,
+            (await caller.get(path, headers=bearer("analyst-0123456789"))).text,
         )
         assert callback in full_text, path
         assert callback.rstrip("=") not in reader_text, path
         assert redact_keys(callback) in reader_text, path
 
     rejected = await caller.post(
-        callback_path(redact_keys(callback)), content=b"true", headers=bearer("reader")
+        callback_path(redact_keys(callback)), content=b"true", headers=bearer("analyst-0123456789")
     )
     assert (rejected.status_code, rejected.json()["message"].split()[0]) == (400, redact_keys(callback))
     assert (await caller.post(callback_path(callback), content=b"true")).status_code == 200

@@ -47,7 +47,7 @@ async def admit(request, door):
     request.state.holder, request.state.context = Holder(), create_request_context({})
 
 
-async def is_restricted(request):
+def is_restricted(request):
     return False
 
 

@@ -164,7 +164,7 @@ async def test_token_sees_only_its_stages(world, tenant, stages, first):
     world.write_tokens("name=Mia rights=deploy,tokens")
     world.fail_call(SPLIT, 1, revision=1, minutes_ago=1)
     created = await client_of(world).post(
-        "/tokens", json={"name": "ci", "rights": ["read"], "tenant": tenant}
+        "/tokens", json={"name": "ci", "rights": ["data"], "tenant": tenant}
     )
     client = client_for(world, created.json()["token"])
 

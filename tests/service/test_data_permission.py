@@ -1,4 +1,4 @@
-"""Tests that masks apply on every route, for every token without the `data` permission."""
+"""Tests that event data is withheld on every route, from every token without the `data` permission."""
 
 import base64
 import dataclasses
@@ -6,12 +6,10 @@ import datetime
 import json
 import time
 from dataclasses import replace
-from unittest.mock import patch
 
 import pytest
 
 from automation.durable.replay_verdicts import redact_report
-from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionId
 from automation.functions import serialization
@@ -26,12 +24,9 @@ from automation.functions.state import ReplayTest
 from automation.invocations.start_events import start_event_id
 from automation.logs.lines import PodLine
 from automation.runs.record import REQUESTED, STARTED, SUCCEEDED, Entry, TriggeringEvent
-from automation.runs.redaction import find_masked, redact_lines
+from automation.runs.redaction import redact_lines
 from components.manifests.function import START_EVENT
-from components.manifests.invocation_history import HistorySettings
-from components.settings.functions import FunctionSettings
 from tests.automation import factories
-from tests.automation.environments import settings
 from tests.automation.tables import cases
 from tests.fuzz.log_parsers import failure_line
 from tests.service import durable_helpers
@@ -41,7 +36,6 @@ from tests.service.shop_harness import PAGE, PRICES, STACK, WORKS, ShopHarness, 
 
 MAIL = "ada@example.org"
 ERROR = f"KeyError: '{MAIL}'"
-MASK = HistorySettings(mask=("mail",))
 ANALYST = "analyst-0123456789"
 READERS = [TOKEN_LINES["reader"], TOKEN_LINES["operator"], f"{ANALYST} rights=data"]
 
@@ -55,7 +49,7 @@ async def configure(world, **fields):
 
 @pytest.fixture
 async def world(make, program):
-    """A function without a mask, with MAIL in a failed invocation, a dead letter, a Job and its log."""
+    """A function with MAIL in a failed invocation, a dead letter, a Job and its log."""
     world = make(ShopHarness, console=True, dead_letters_url=program.url)
     world.write_tokens("name=ann rights=deploy", *READERS)
     await world.roll_out(PRICES, WORKS, hours=1)
@@ -111,18 +105,13 @@ def data_paths(world):
     ]
 
 
-async def test_mask_hides_data_on_every_route(world):
+async def test_hides_data_on_every_route(world):
     paths = data_paths(world)
-    assert await paths_exposing(world, "reader", paths) == paths, "without a mask nothing changes"
-
-    await configure(world, calls=MASK)
-
     for who, expected in (("reader", []), ("operator", []), (ANALYST, paths), (TOKEN, paths)):
         assert await paths_exposing(world, who, paths) == expected, who
 
 
 async def test_redacted_run_keeps_error_class_and_location(world):
-    await configure(world, calls=MASK)
     full, redacted = [
         await client_of(world, bearer(who)).json(f"/runs/{world.failed}") for who in (ANALYST, "reader")
     ]
@@ -135,8 +124,7 @@ async def test_redacted_run_keeps_error_class_and_location(world):
     assert condition["line"].endswith("KeyError: [needs the data permission] in parser.py, line 8")
 
 
-async def test_search_does_not_reveal_masked_values(world):
-    await configure(world, calls=MASK)
+async def test_search_does_not_reveal_data(world):
     for who, finds in (("reader", False), (ANALYST, True)):
         client = client_of(world, bearer(who))
         assert bool((await client.json("/runs", text="ada@"))["runs"]) == finds
@@ -149,7 +137,6 @@ async def test_search_does_not_reveal_masked_values(world):
 
 
 async def test_retry_sends_original_event_and_hides_response(world, program):
-    await configure(world, calls=MASK)
     operator = client_of(world, bearer("operator"))
     set_function_response(world, 422, error={"code": "RUNTIME_ERROR", "message": ERROR, "stack": ERROR})
     failed = await operator.post(f"/runs/{world.failed}/retry")
@@ -165,8 +152,7 @@ async def test_retry_sends_original_event_and_hides_response(world, program):
     assert [event["data"] for event in program.sent] == [{"mail": MAIL}]
 
 
-async def test_cli_shows_no_masked_value(world, terminal, monkeypatch):
-    await configure(world, calls=MASK)
+async def test_cli_shows_no_data(world, terminal, monkeypatch):
     kn = await terminal(world)
     monkeypatch.setenv("KN_LAMBDA_TOKEN", TOKEN_LINES["reader"].split()[0])
     for command in (
@@ -180,7 +166,7 @@ async def test_cli_shows_no_masked_value(world, terminal, monkeypatch):
         assert (status, MAIL in "".join(printed)) == (0, False), printed
 
 
-async def test_withholds_dead_letters_of_unknown_functions_except_commands(world, program):
+async def test_withholds_dead_letters_except_commands(world, program):
     for name, attributes in {
         "custom": {"type": "order.paid", "subject": MAIL},
         "gone": {"subject": "shop/gone"},
@@ -193,23 +179,19 @@ async def test_withholds_dead_letters_of_unknown_functions_except_commands(world
     assert await paths_exposing(world, "reader", [*paths.values(), "/api/dlq"]) == [paths["command"]]
 
 
-async def test_environment_removed_and_unreadable_masks_still_apply(world):
-    def is_masked(read=world.parts.state, platform_settings=world.parts.settings):
-        return PRICES in find_masked([PRICES], read, platform_settings)
-
-    assert not is_masked()
-    assert is_masked(platform_settings=settings(functions=FunctionSettings(calls_mask=("mail",))))
-    with patch.object(world.parts, "state", side_effect=DependencyUnavailable("no storage")) as unavailable:
-        assert is_masked(unavailable)
-    await configure(world, calls=MASK)
-    await configure(world, calls=HistorySettings())
-    assert is_masked()
+async def test_operator_sees_no_data_while_handling_dead_letters(world):
+    operator = client_of(world, bearer("operator"))
+    pages = [f"/console/dead-letters/{action}?letter={world.letter}" for action in ("replay", "purge")]
+    assert await paths_exposing(world, "operator", [*pages, f"{PAGE}/retry", "/api/dlq"]) == []
+    for action in ("replay", "purge"):
+        response = await operator.post(f"/api/dlq/{action}", json={"confirm": True} if action == "purge" else {})
+        assert (response.status_code, MAIL in response.text) == (200, False)
 
 
 async def test_durable_run_shows_steps_without_data(refunds, caller, monkeypatch):
     monkeypatch.setattr(durable_helpers, "QUESTION", f"Pay {MAIL}?")
     refunds.write_tokens("name=ann rights=deploy", *READERS)
-    await configure(refunds, durable=Durable(), calls=MASK)
+    await configure(refunds, durable=Durable())
     run = await durable_helpers.begin(caller, order=MAIL)
     await durable_helpers.wait_for_state(caller, run, "waiting")
     aws = f"/2025-12-01/durable-executions/{run}"
