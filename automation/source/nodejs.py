@@ -25,7 +25,7 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from automation.source import monorepos
-from automation.source.code import Code
+from automation.source.code import Code, as_code
 from automation.source.dockerfile_parts import IMAGE, Toolchain, final_instructions, require_match
 from automation.source.entry_points import Application
 from automation.source.handler_files import TYPESCRIPT
@@ -44,6 +44,7 @@ from automation.source.nodejs_project import (
     read_linked_packages,
     read_packages,
 )
+from automation.source.script_encodings import reject_misencoded_scripts
 from automation.source.start_commands import find_start_command
 from automation.source.typescript import (
     COMPILER,
@@ -96,6 +97,7 @@ def generate_files(
     `named` is the handler in the event, if any. `repository` is the code of a monorepo, and `folder` is the
     function's folder in it. `web` is the application, if the function is one. Raises InvalidManifest.
     """
+    reject_misencoded_scripts(as_code(repository or code))
     is_generated = entry not in code
     is_server = named == OWN_SERVER
     is_declared = web is not None and web.runs_build

@@ -5,24 +5,28 @@ Code is compiled unless that is certain to give the same result. The rules are p
 because the compiler needs a registry and rules out code-only builds.
 """
 
+import contextlib
 import enum
 import posixpath
 import re
 from collections.abc import Mapping
 from fnmatch import fnmatchcase
-from typing import Final
+from typing import Any, Final
 
 from automation.source import language_versions
 from automation.source.code import as_code
 from automation.source.handler_files import TYPESCRIPT, resolve_script
-from automation.source.manifest_files import read_package_json
+from automation.source.limits import MAX_PARSED_BYTES
+from automation.source.manifest_files import parse_once, read_package_json
 from automation.source.typescript_syntax import Constructs
-from kn_common.textfiles.json_comments import without_comments
+from kn_common import textfiles
+from kn_common.textfiles import json_comments
 
 COMPILER: Final = "esbuild@0.28.2"
 TYPESCRIPT_COMPILER: Final = "typescript@5.9.3"
 _MIN_TYPESCRIPT_NODE_VERSION: Final = (22, 18)
 """The first Node.js version that runs TypeScript."""
+_MIN_USING_NODE_VERSION: Final = (24,)
 _MAX_SEARCH_BYTES: Final = 4 * 1024 * 1024
 _MAX_PARSED_BYTES: Final = 256 * 1024
 
@@ -60,13 +64,7 @@ _MODULE_TYPES: Final = {".mts": "module", ".cts": "commonjs"}
 """Module types that a file's extension determines."""
 _ESM_INTEROP: Final = re.compile(r"\bcreateRequire\b|\bimport\.meta\b|\btypeof[ \t]+(?:__|require)")
 _TSCONFIG: Final = re.compile(r"(?:.*/)?tsconfig(?:\.[^/]*)?\.json")
-_METADATA: Final = re.compile(rb'"emitDecoratorMetadata"\s*:\s*true')
-_BASE: Final = re.compile(r'"baseUrl"\s*:\s*"([^"]+)"')
-_PATHS: Final = re.compile(r'"([^"]+)"\s*:\s*\[\s*"')
-"""Matches the keys of `paths` in tsconfig.json. Keys of other lists match no import."""
-_EXTENDS: Final = re.compile(r'"extends"\s*:\s*(\[[^\]:]*|"[^"]*")')
-_OLD_TARGET: Final = re.compile(r'(?i)"target"\s*:\s*"es(?:[356]|201\d|202[01])"')
-_DEFINES_FIELDS: Final = re.compile(r'"useDefineForClassFields"\s*:\s*(true|false)')
+_OLD_TARGETS: Final = ("es3", "es5", "es6", *(f"es{year}" for year in range(2015, 2022)))
 _NEEDS_REQUIRE: Final = re.compile(
     r"""(?m)^import (?:\w++, ?)?(?:\{(?!\s*type\s)[^{}]*+\}|\* as \w++) from ['"](?:lodash|aws-sdk)['"]"""
 )
@@ -76,7 +74,9 @@ Other packages may work only with `import`, and a project's files do not show wh
 """
 _MODULE_STATEMENT: Final = re.compile(r"(?m)^(?:import|export) (?!type\b|interface\b|declare\b)")
 _COMMONJS_STATEMENT: Final = re.compile(r"(?m)^(?:module\.exports|exports\.|if ?\(require\.main)")
-_NEEDS_PARSING: Final = re.compile(r"[<@]|\b(?:class|import|enum|export\s*\{)")
+_NEEDS_PARSING: Final = re.compile(
+    r"[<@]|\b(?:class|import|enum|namespace|module|using|export\s*(?:[{=]|default))"
+)
 _CLASS: Final = re.compile(r"\bclass\s+[A-Z{]|\bclass extends\b")
 _CAST: Final = re.compile(r"(?:[=(,:]|=>|\breturn) ?<[\w.\[\]]++> ?[\w{\[]")
 _IMPORTED_MODULE: Final = re.compile(r"""(?m)^(?:import|\})[^'"\n]* from ['"]([^'"\n]+)""")
@@ -112,7 +112,7 @@ def choose_compilation(
     if texts is None:
         return Compilation.FULL
     files, unparsed = _parse_sources(texts)
-    settings, text = _read_settings(repository or code), "\n".join(texts)
+    settings, text = _read_options(repository or code).values(), "\n".join(texts)
     values = {*_VALUE_NAMES.findall(text), *_MEMBER.findall(text), *re.findall(r"\b[A-Z]\w*", unparsed)}
     values.update(*(file.values for file in files))
 
@@ -136,8 +136,10 @@ def choose_compilation(
         or _CLASS.search(unparsed)
         or any(file.has_unassigned_fields or (file.has_fields and may_have_setters) for file in files)
     )
+    has_using = any(file.has_using for file in files) or "using " in unparsed
     is_doubtful = (
         imports_types
+        or (_node_version(image) < _MIN_USING_NODE_VERSION and has_using)
         or (fields_differ and any(map(_assigns_fields, settings)))
         or _CAST.search(unparsed)
         or any(map(_is_package, _IMPORTED_MODULE.findall(unparsed)))
@@ -157,27 +159,43 @@ def _parse_sources(texts: list[str]) -> tuple[list[Constructs], str]:
     return files, "\n".join(unparsed)
 
 
+def _node_version(image: str) -> tuple[int, ...]:
+    return language_versions.version_key(language_versions.tag_version(image) or "24")
+
+
 def _is_package(module: str) -> bool:
     return not (module.startswith(".") or _BUILT_IN.fullmatch(module))
 
 
-def _read_settings(code: Mapping[str, bytes]) -> list[str]:
-    """Return the tsconfig files and the project's files that they extend, without comments."""
-    paths, texts = _tsconfig_files(code), []
-    seen = set(paths)
+def _read_options(code: Mapping[str, bytes]) -> dict[str, dict[str, Any]]:
+    """Return the compiler options of the tsconfig files and of the project's files that they extend.
+
+    Only the compiler needs a valid file, and it reports an invalid one.
+    """
+    paths = [path for path in code if _TSCONFIG.fullmatch(path) and "node_modules/" not in path]
+    options, seen = {}, set(paths)
     for path in paths:
-        texts.append(without_comments(code[path].decode("utf-8", "replace")))
-        for name in re.findall(r'"(\.[^"]*?)(?:\.json)?"', "".join(_EXTENDS.findall(texts[-1]))):
-            base = posixpath.normpath(posixpath.join(posixpath.dirname(path), f"{name}.json"))
-            paths += [base] if base in code and base not in seen else []
+        document = parse_once(code, path, _parse_tsconfig, MAX_PARSED_BYTES)
+        own, extended = document.get("compilerOptions"), document.get("extends")
+        options[path] = own if isinstance(own, dict) else {}
+        for name in extended if isinstance(extended, list) else [extended]:
+            base = posixpath.normpath(posixpath.join(posixpath.dirname(path), str(name)))
+            base = f"{base.removesuffix('.json')}.json"
+            paths += [base] if str(name).startswith(".") and base in code and base not in seen else []
             seen.add(base)
-    return texts
+    return options
 
 
-def _assigns_fields(settings: str) -> bool:
-    """Return whether a tsconfig file compiles class fields to assignments, unlike JavaScript's fields."""
-    explicit = _DEFINES_FIELDS.search(settings)
-    return explicit[1] == "false" if explicit else bool(_OLD_TARGET.search(settings))
+def _parse_tsconfig(content: bytes) -> dict[str, Any]:
+    with contextlib.suppress(ValueError, textfiles.UnreadableText):
+        if isinstance(document := json_comments.loads(textfiles.decode(content, "")), dict):
+            return document
+    return {}
+
+
+def _assigns_fields(options: Mapping[str, Any]) -> bool:
+    """Return whether compiler options turn class fields into assignments, unlike JavaScript's fields."""
+    return not options.get("useDefineForClassFields", str(options.get("target")).lower() not in _OLD_TARGETS)
 
 
 def is_loadable(code: Mapping[str, bytes], entry: str, image: str = "") -> bool:
@@ -187,7 +205,7 @@ def is_loadable(code: Mapping[str, bytes], entry: str, image: str = "") -> bool:
 
 def _read_loadable_sources(code: Mapping[str, bytes], entry: str, image: str) -> list[str] | None:
     """Return the TypeScript that an entry file loads, or None if patterns show that Node.js cannot."""
-    version = language_versions.version_key(language_versions.tag_version(image) or "24")
+    version = _node_version(image)
     if version < _MIN_TYPESCRIPT_NODE_VERSION[: len(version)]:
         return None
     source = as_code(code)
@@ -210,7 +228,7 @@ def _read_loadable_sources(code: Mapping[str, bytes], entry: str, image: str) ->
 
 def needs_decorator_metadata(code: Mapping[str, bytes]) -> bool:
     """Return whether decorators need the type metadata that only the TypeScript compiler emits."""
-    return any(_METADATA.search(code[path]) for path in _tsconfig_files(code))
+    return any(options.get("emitDecoratorMetadata") is True for options in _read_options(code).values())
 
 
 class _ImportResolver:
@@ -227,10 +245,11 @@ class _ImportResolver:
         groups = (package.get(f"{kind}ependencies") or {} for kind in ("d", "devD", "optionalD", "peerD"))
         self._packages = {name for group in groups if isinstance(group, dict) for name in group}
         self._bases, self._aliases = set[str](), set[str]()
-        for path in _tsconfig_files(code):
-            text, folder = code[path].decode("utf-8", "replace"), posixpath.dirname(path)
-            self._aliases |= set(_PATHS.findall(text)) - {"*"}
-            self._bases |= {posixpath.normpath(posixpath.join(folder, url)) for url in _BASE.findall(text)}
+        for path, options in _read_options(code).items():
+            if isinstance(aliases := options.get("paths"), dict):
+                self._aliases |= aliases.keys() - {"*"}
+            if isinstance(base := options.get("baseUrl"), str):
+                self._bases.add(posixpath.normpath(posixpath.join(posixpath.dirname(path), base)))
 
     def typescript_imports(self, path: str, text: str) -> set[str] | None:
         """Return the TypeScript files that a file imports, or None if Node.js cannot run it directly."""
@@ -290,8 +309,3 @@ class _ImportResolver:
         return any(fnmatchcase(name, alias) for alias in self._aliases) or any(
             resolve_script(self._code, posixpath.normpath(f"{base}/{name}")) for base in self._bases
         )
-
-
-def _tsconfig_files(code: Mapping[str, bytes]) -> list[str]:
-    """Return the TypeScript compiler's settings files."""
-    return [path for path in code if _TSCONFIG.fullmatch(path) and "node_modules/" not in path]

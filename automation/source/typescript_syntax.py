@@ -8,7 +8,10 @@ from automation.source.nodejs_syntax import parse_script, walk_tree
 if TYPE_CHECKING:
     from tree_sitter import Node
 
-_NON_ERASABLE: Final = ("type_assertion", "enum_declaration", "decorator", "accessor", "import_alias")
+_NON_ERASABLE: Final = (
+    *("type_assertion", "enum_declaration", "decorator", "accessor"),
+    *("import_alias", "internal_module", "module"),
+)
 _MODIFIERS: Final = ("accessibility_modifier", "override_modifier", "readonly")
 _TYPES: Final = ("type_annotation", "type_query", "nested_type_identifier", "ambient_declaration")
 _ASSIGNMENT: Final = re.compile(r"this\.([\w$]++)\s*+=(?!=|.{0,500}this\.\1\b)", re.DOTALL)
@@ -21,24 +24,36 @@ class Constructs:
     def __init__(self, source: bytes) -> None:
         self._source, root = source, parse_script(source, is_typescript=True)
         self.has_errors, self.is_erasable = root.has_error, True
-        self.has_fields = self.has_unassigned_fields = False
+        self.has_fields = self.has_unassigned_fields = self.has_using = False
         self.values: set[str] = set()
         """The identifiers that occur outside of types, imports and export lists."""
         self.imports: list[tuple[str, set[str]]] = []
         """Each imported module, with the bindings that are not marked as types."""
         self.exports: set[str] = set()
-        """The names in export lists that are neither marked as types nor renamed."""
+        """The default export, and the names in export lists that are neither marked as types nor renamed."""
+        self._types, self._exported = set[str](), set[str]()
         skipped_until = 0
         for node in walk_tree(root):
             if node.start_byte >= skipped_until:
                 self._visit(node)
                 if node.type in (*_TYPES, "type_alias_declaration", "import_statement", "export_clause"):
                     skipped_until = node.end_byte
+        # Without its declaration, the export of a type refers to nothing.
+        self.is_erasable &= not (self._types & self._exported) - self.values
 
     def _visit(self, node: "Node") -> None:
         is_property = node.type.endswith("_parameter") and _list_children(node, *_MODIFIERS)
-        if node.type in _NON_ERASABLE or is_property:
+        is_assigned_export = node.type == "export_statement" and _list_children(node, "=")
+        requires = node.type == "import_statement" and _list_children(node, "import_require_clause")
+        if node.type in _NON_ERASABLE or is_property or is_assigned_export or requires:
             self.is_erasable = False
+        elif node.type == "using":
+            self.has_using = True
+        elif node.type in ("interface_declaration", "type_alias_declaration"):
+            self._types.add(self._read(node, "name"))
+        elif node.type == "identifier" and node.parent and node.parent.type == "export_statement":
+            self._exported.add(self._read(node))
+            self.exports.add(self._read(node))
         elif node.type in ("identifier", "shorthand_property_identifier"):
             self.values.add(self._read(node))
         elif node.type.endswith("class_declaration"):
@@ -46,6 +61,7 @@ class Constructs:
         elif node.type == "import_statement" and _list_children(node, "import_clause"):
             self.imports.append((self._read(node, "source")[1:-1], self._list_names(node, "alias")))
         elif node.type == "export_clause":
+            self._exported |= self._list_names(node, "name")
             self.exports |= self._list_names(node, "name") & self._list_names(node, "alias")
         elif node.type == "class_body":
             self._visit_class(node)
