@@ -149,6 +149,8 @@ def generate_files(
     normalized = {f"modules/{path}": data for path, data in _normalized_manifests(code).items()}
     required = dependencies(code, location)
     package_folders = start.packages.values() if start else [posixpath.dirname(entry) or "."]
+    packages = Packages(code)
+    packages.reject_cgo(package_folders)
     text = dockerfile(
         _select_compiler(code, location, tools),
         handler,
@@ -157,7 +159,9 @@ def generate_files(
         place=location,
         mended=bool(normalized),
         folder=folder,
-        compiled=_third_party_packages(code, location, package_folders) if required.install else (),
+        compiled=_third_party_packages(code, location, packages.list_external_imports(package_folders))
+        if required.install
+        else (),
         start=start,
     )
     return handler, {"Dockerfile": text.encode(), **generated, **normalized}
@@ -186,14 +190,13 @@ def dependencies(code: Mapping[str, bytes], location: HandlerLocation = _TOP_PAC
     return Dependencies(manifests=manifests, install=install, local=local)
 
 
-def _third_party_packages(code: Code, location: HandlerLocation, folders: Iterable[str]) -> list[str]:
-    """Return the packages of required modules that the folders' packages need. Raises InvalidManifest.
+def _third_party_packages(code: Code, location: HandlerLocation, imports: Iterable[str]) -> list[str]:
+    """Return the imported packages that belong to required modules. Raises InvalidManifest.
 
     The project's own modules are left out. They are copied later, and Go compiles nothing if one is missing.
     """
     paths = _manifests(code) if location.workspace else [location.path_of("go.mod")]
     lines = [words for path in paths if path.endswith(".mod") for words in read_directives(code, path)]
-    imports = Packages(code).list_external_imports(folders)
     modules = {words[1] for words in lines if words[0] == "require" and len(words) > 2}
     return sorted(
         package

@@ -43,6 +43,7 @@ _PLATFORM_SUFFIX: Final = re.compile(
     r"_(?:aix|android|dragonfly|\w+bsd|illumos|ios|js|plan9|solaris|wasip1|zos"
     r"|386|amd64|arm\w*|loong64|mips\w*|ppc64\w*|riscv64|s390x|wasm)\.go$"
 )
+_CGO_CONSTRAINT: Final = re.compile(r"^//go:build\b.*\bcgo\b", re.MULTILINE)
 _MAX_STEPS: Final = 1_000_000
 """Limit on the files and imports that are visited. Each program visits all packages that it uses."""
 _MAJOR_VERSION: Final = re.compile(r"/v\d+$")
@@ -55,6 +56,8 @@ class _File:
     has_main: bool
     is_conditional: bool
     """Whether a build constraint or its name may exclude it."""
+    mentions_cgo: bool
+    """Whether a build constraint makes it depend on whether cgo is enabled."""
     has_server: bool
     reads_port: bool
     listen_calls: int
@@ -141,6 +144,20 @@ class Packages:
         files = (file for folder in folders for file in self._reachable_files(folder))
         return {name for file in files for name in file.imports} - self._folders_by_import_path.keys()
 
+    def reject_cgo(self, folders: Iterable[str]) -> None:
+        """Raise InvalidManifest if the folders' packages need a file that Go silently omits without cgo."""
+        files = [file for folder in folders for file in self._reachable_files(folder)]
+        prepared = {posixpath.dirname(file.path) for file in files if file.mentions_cgo}
+        for file in files:
+            is_foreign = _PLATFORM_SUFFIX.search(file.path) and not file.path.endswith(
+                ("amd64.go", "arm64.go")
+            )
+            if "C" in file.imports and not (is_foreign or posixpath.dirname(file.path) in prepared):
+                raise InvalidManifest(
+                    f'{file.path} has `import "C"`, but builds have no cgo, so Go would omit the file; '
+                    "rewrite it in Go, mark it as optional with `//go:build cgo`, or use your own Dockerfile"
+                )
+
     @functools.cached_property
     def _folders_by_import_path(self) -> dict[str, str]:
         @functools.cache
@@ -197,6 +214,7 @@ def _scan(path: str, text: str) -> _File:
         imports=imports,
         has_main=bool(package and package[1] == "main" and _MAIN.search(source)),
         is_conditional="//go:build" in text or "+build" in text or bool(_PLATFORM_SUFFIX.search(path)),
+        mentions_cgo=_CGO_CONSTRAINT.search(text) is not None,
         has_server=_SERVE_CALL.search(source) is not None,
         reads_port='"PORT"' in source or is_gin_default,
         listen_calls=len(_LISTEN_CALL.findall(source)),

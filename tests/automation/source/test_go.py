@@ -147,6 +147,22 @@ def test_rejects_unclear_program(files, problem):
 SDK = 'package main\n\nimport "github.com/aws/aws-durable-execution-sdk-go/durable"\n\nfunc main() {}\n'
 
 
+CGO = 'package parser\nimport "C"\nfunc init() { rate = 30 }\n'
+
+
+@cases(
+    {"rate.go": f"//go:build cgo\n\n{CGO}"},
+    {"rate.go": CGO, "pure.go": "//go:build !cgo\n\npackage parser\n"},
+    {"rate_freebsd.go": CGO},
+    {"unused/rate.go": CGO},
+)
+def test_accepts_cgo_that_the_function_does_not_need(files):
+    assert (
+        context({"parser.go": "package parser\nfunc Handler(event any) {}\n", **files}).handler
+        == "parser.Handler"
+    )
+
+
 @cases(
     ({"parser.go": "package parser\n"}, "parser.go defines none of the functions Handler, Handle, Parse;"),
     (
@@ -159,6 +175,8 @@ SDK = 'package main\n\nimport "github.com/aws/aws-durable-execution-sdk-go/durab
     ),
     ({"parser.go": "// nothing\n"}, "no package clause"),
     ({"parser.go": b"package \xff"}, "parser.go is not UTF-8 text"),
+    ({"rate.go": CGO}, 'rate.go has `import "C"`, but builds have no cgo'),
+    ({"rate.go": f"//go:build linux\n\n{CGO}"}, 'rate.go has `import "C"`'),
     ({"parser.go": SDK}, "parser.go imports the AWS durable execution SDK for Go"),
     ({"knative_lambda_main.go": "package parser"}, "is reserved for the runtime wrapper; rename the file"),
     ({"knative_lambda/a.go": "package a\n"}, "the name knative_lambda is reserved for the runtime wrapper"),
