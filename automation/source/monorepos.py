@@ -116,12 +116,13 @@ def find_project_root(repository: Collection[str], folder: str, *manifests: str)
 def with_workspace_lock(code: Code, repository: Code, folder: str) -> Code:
     """Return a function's files with the lock file of its uv workspace."""
     lock = next((path for path in list_inherited_paths(folder, _LOCK) if path in repository), None)
-    return code if lock is None or _LOCK in code else code.with_file(_LOCK, repository[lock])
+    is_member = python_dependencies.PROJECT in code and _LOCK not in code
+    return code.with_file(_LOCK, repository[lock]) if lock and is_member else code
 
 
 def inherits_uv_files(project: Mapping[str, bytes], repository: Collection[str], folder: str) -> bool:
-    """Return whether uv installs the project in `folder`, and finds a lock file or settings above it."""
-    return python_dependencies.detect_dependencies(project, "").files[:1] == (_LOCK,) and any(
+    """Return whether the project in `folder` follows a uv.lock, and has a lock file or settings above it."""
+    return _LOCK in python_dependencies.detect_dependencies(project, "").files and any(
         path in repository for path in list_inherited_paths(folder, _LOCK, "uv.toml")
     )
 

@@ -48,12 +48,13 @@ _ENCODINGS: Final = {
 }
 _CODING: Final = re.compile(rb"[ \t\f]*#.*?coding[:=][ \t]*([-\w.]+)")
 _GROUP: Final = re.compile(r"[\w-][\w.-]*", re.ASCII)
-_DEVELOPMENT_GROUP: Final = re.compile(
-    r"dev|test|lint|doc|typ|mypy|ci$|format|fmt|style|check|qa|bench|cover|debug|tool|build|release|pre.?commit"
-    r"|notebook|jupyter",
+_DEVELOPMENT_WORD: Final = re.compile(
+    r"dev(?:el|elop|elopment)?|mypy|ci|fmt|qa|style|pre|(?:pre)?commit|cov(?:er|erage)?|documentation|jupyter"
+    r"|typ(?:e|es|ing)|bench(?:marks?)?|(?:type)?check(?:s|ing)?|lint(?:s|ers?|ing)?|format(?:ters?|ting)?"
+    r"|(?:test|tool|build)(?:s|ing)?|(?:doc|notebook|dep)s?|debug(?:ging)?|release|unit|integration|e2e",
     re.IGNORECASE,
 )
-"""Prefixes of development-only dependency groups that their tool installs by default."""
+"""The words in the names of dependency groups that serve only for development."""
 _OPTION: Final = re.compile(
     r"--(?:pre|prefer-binary|require-hashes)|--(?:no|only)-binary[= ][\w:,.-]+|--trusted-host[= ]\S+"
     r"|(?:-i|-f|--index-url|--extra-index-url|--find-links)[= ]*https?://\S+"
@@ -77,13 +78,13 @@ class PythonDependencies(NamedTuple):
     """Dependencies of a project."""
 
     files: Sequence[str] = ()
-    """The file that lists the packages, and the files that it belongs to or includes."""
+    """The file that lists the packages, and the other files that its installation reads."""
     alone: bool = False
     """Whether no other file of the project affects the installation."""
     itself: bool = False
     """Whether the project is a package too, to be installed with its dependencies."""
     ignored: Sequence[str] = ()
-    """Other files that list packages."""
+    """Other files that list packages. Lock files among them still decide the versions that pip installs."""
     groups: Sequence[str] = ()
     """Dependency groups that are installed with the main dependencies."""
 
@@ -110,7 +111,11 @@ def detect_dependencies(code: Mapping[str, bytes], base_image: str) -> PythonDep
     others = [name for name in _NON_INDEX_SOURCE if name in code and name not in dependencies.files]
     if PROJECT not in dependencies.files and b"dependencies" in code.get(PROJECT, b""):
         others.append(PROJECT)
-    return dependencies._replace(ignored=others)
+    if dependencies.files[0] in _NON_INDEX_SOURCE:
+        return dependencies._replace(ignored=others)
+    # pip is held to the versions in the lock files, so they must be there during the installation.
+    locks = [name for name in others if name not in ("Pipfile", PROJECT)]
+    return dependencies._replace(files=(*dependencies.files, *locks), ignored=others)
 
 
 def find_ignored_requirements(code: Mapping[str, bytes]) -> str:
@@ -118,7 +123,7 @@ def find_ignored_requirements(code: Mapping[str, bytes]) -> str:
     if any(name in code for name in MANIFESTS):
         return ""
     names = {path: match[1] or "" for path in code if (match := _ALTERNATE_REQUIREMENTS.fullmatch(path))}
-    candidates = [path for path, name in names.items() if not _DEVELOPMENT_GROUP.match(name)]
+    candidates = [path for path, name in names.items() if not _is_for_development(name)]
     return min(candidates, key=lambda path: ("prod" not in path, "base" not in path, path), default="")
 
 
@@ -164,7 +169,9 @@ def _from_pyproject(code: Mapping[str, bytes]) -> PythonDependencies | None:
         raise InvalidManifest(f"found {lock} without a {PROJECT}; add it to the same directory")
     project, tools = _get_table(document, "project"), _get_table(document, "tool")
     requirements, dynamic = _get_strings(project, "dependencies"), _get_strings(project, "dynamic")
-    if not requirements and not _poetry_dependencies(document) and "dependencies" not in dynamic:
+    if not (
+        requirements or _poetry_dependencies(document) or _groups(document, lock) or "dependencies" in dynamic
+    ):
         return None
     if not lock and not requirements and _poetry_dependencies(document):
         lock = "poetry.lock"  # poetry creates it
@@ -232,14 +239,22 @@ def _groups(document: Mapping[str, Any], lock: str) -> list[str]:
     names: list[str] = []
     if lock == "poetry.lock":
         groups = _get_table(_get_table(tools, "poetry"), "group")
-        names = [name for name in groups if name != "main" and not _get_table(groups, name).get("optional")]
+        names = [
+            name
+            for name in {**groups, **_get_table(document, "dependency-groups")}
+            if name != "main" and not _get_table(groups, name).get("optional")
+        ]
     elif lock == "uv.lock":
         uv = _get_table(tools, "uv")
         is_all = uv.get("default-groups") == "all"
         names = (
             list(_get_table(document, "dependency-groups")) if is_all else _get_strings(uv, "default-groups")
         )
-    return [name for name in names if _GROUP.fullmatch(name) and not _DEVELOPMENT_GROUP.match(name)]
+    return [name for name in names if _GROUP.fullmatch(name) and not _is_for_development(name)]
+
+
+def _is_for_development(name: str) -> bool:
+    return all(map(_DEVELOPMENT_WORD.fullmatch, re.split(r"[._-]", name)))
 
 
 def _needs_vcs(code: Mapping[str, bytes], file: str) -> bool:

@@ -31,4 +31,4 @@ def find_unpinned_manifest(repository: Code, folder: str, language: Language) ->
     if files == [python_dependencies.REQUIREMENTS]:
         lines = python_dependencies.requirement_lines(project, files[0], follow=True)
         return "" if all(map(_PINNED_REQUIREMENT.match, lines)) else files[0]
-    return files[0] if files and "lock" not in files[0] else ""
+    return files[0] if files and not any("lock" in name for name in files) else ""

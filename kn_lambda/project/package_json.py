@@ -5,10 +5,12 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, Final
 
+from automation.source.nodejs_project import LOCKS
+
 MANIFEST: Final = "package.json"
 PACKAGE_MANAGER_FILES: Final = (
-    *(MANIFEST, "package-lock.json", "npm-shrinkwrap.json", ".npmrc", "yarn.lock", ".yarnrc.yml"),
-    *("pnpm-lock.yaml", "pnpm-workspace.yaml", ".yarn/patches/*", ".yarn/plugins/**/*", ".yarn/releases/*"),
+    *(MANIFEST, *LOCKS, ".npmrc", ".yarnrc.yml", "pnpm-workspace.yaml"),
+    *(".yarn/patches/*", ".yarn/plugins/**/*", ".yarn/releases/*"),
 )
 """Patterns for the files that package managers read in a project's root folder."""
 _GROUPS: Final = ("dependencies", "optionalDependencies", "peerDependencies")

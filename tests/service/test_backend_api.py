@@ -7,11 +7,13 @@ from types import SimpleNamespace
 
 import pytest
 
+from automation.events.configuration import Configuration
 from automation.events.model import FunctionId
 from automation.invocations.subscribers import Subscription
 from components import naming
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
+from tests.automation import factories
 from tests.service.clients import Client, error_text
 from tests.service.messages import TYPE_PREFIX, structured
 from tests.service.rest_harness import BEARER, TOKEN_LINES, bearer, client_of
@@ -269,3 +271,15 @@ async def test_operator_learns_whom_an_event_without_a_tenant_reaches(make):
     assert "acme" not in error_text(await publish("chain", {}), 401)
     world.write_tokens("rights=deploy tenant=acme")
     assert (await publish("chain")).json()["takers"] == ["acme/parser"]
+
+
+@pytest.mark.parametrize("tested", ["data", "mixed", None])
+async def test_first_promotion_keeps_the_event_format(world, tested):
+    await world.submit(name=STAGED, env={"HANDLER_EVENT": tested or "data"})
+    world.settle()
+    if tested is None:  # An early release stored no variable.
+        world.record(deployment=factories.with_spec(world.recorded.deployment, configuration=Configuration()))
+
+    await world.promote()
+
+    assert world.state(NAME).deployment.configuration.env == (("HANDLER_EVENT", tested or "mixed"),)

@@ -1,8 +1,8 @@
 """Installs a project's dependencies during its image build.
 
 `install_packages.py FILE[+GROUP...][,FILE...] pip install ...` runs in the project's folder, and creates the
-virtual environment `venv` next to the wrapper. Only the first file is installed. The others are logged as
-ignored. `.` is the project itself.
+virtual environment `venv` next to the wrapper. Only the first file is installed. Lock files among the others
+decide the versions that pip installs. `.` is the project itself.
 
 Another tool's lock file is exported to requirements by that tool, and pip installs them. Mirrors, hashes and
 local packages therefore work the same way for all tools. The script needs Python 3.11 with pip. Functions do
@@ -15,6 +15,7 @@ import re
 import site
 import subprocess
 import sys
+import tempfile
 import venv
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
@@ -47,9 +48,12 @@ TOOLS: Mapping[str, Tool] = {
     "Pipfile.lock": Tool("pipenv", "pipenv requirements --hash", "pipenv verify"),
     "Pipfile": Tool("pipenv", "pipenv requirements --from-pipfile --no-lock"),
 }
+LOCKS = ("pylock.toml", "uv.lock", "poetry.lock", "pdm.lock", "Pipfile.lock")
 
 PYTHON_CONSTRAINT = re.compile(r"""(?m)^((?:requires-)?python\s*=\s*)(["'])(.*?)\2""")
-"""Matches the Python version constraint in pyproject.toml, including Poetry's."""
+"""Matches the Python version constraint in pyproject.toml, including Poetry's, and other tools' keys."""
+REQUIREMENT = re.compile(r"(?m)^([\w.-]+)(?:\[.*\])? *((?:[<>=!~]=|[<>]) *\d[\w.*]*)")
+"""Matches a line's package and its first version clause."""
 VERSION_CLAUSE = re.compile(r"([~^<>=!]*)\s*(\d[\d.]*(?:\*)?)")
 
 VENV = Path(__file__).absolute().parents[1] / "venv"
@@ -59,23 +63,90 @@ BASE_IMAGE_PTH = "~base-image.pth"
 
 def main(files: str, *pip: str) -> None:
     """Install the dependencies in the first file. Raises CalledProcessError if a tool fails."""
-    first, *ignored = files.split(",")
+    first, *others = files.split(",")
     file, *groups = first.split("+")
-    if ignored:
+    is_locked = file in (*LOCKS, *TOOLS)
+    locks = [] if is_locked else [name for name in others if name in LOCKS]
+    if ignored := [name for name in others if name not in locks]:
         print(f"installing dependencies from {file}; ignoring {', '.join(ignored)}", flush=True)  # noqa: T201
     create_venv(VENV)
     if file == ".":
         install_project(*pip)
+    elif is_locked:
+        install_lock(file, groups, *pip)
     elif file == "requirements.txt":
-        run(VENV, *pip, "--requirement", file)
+        install_within(locks, file, *pip, "--requirement", file)
     elif file in ("setup.py", "setup.cfg"):
-        run(VENV, *pip, "--editable", ".")
-    elif file == "pyproject.toml":
+        install_within(locks, file, *pip, "--editable", ".")
+    else:
         project = read_pyproject()["project"]
         is_dynamic = "dependencies" in project.get("dynamic", ())
-        run(VENV, *pip, *(["--editable", "."] if is_dynamic else project["dependencies"]))
+        install_within(locks, file, *pip, *(["--editable", "."] if is_dynamic else project["dependencies"]))
+
+
+def install_within(locks: Sequence[str], file: str, *command: str) -> None:
+    """Run a pip command that may install only the locked version of each package in the lock files."""
+    from pip._vendor.packaging.version import Version
+
+    with tempfile.TemporaryDirectory() as folder:
+        options = []
+        for lock in locks:
+            # A lock file has several versions of a package if they depend on the platform.
+            lines = (
+                f"{name}>={min(versions, key=Version)},<={max(versions, key=Version)}"
+                if len(versions) > 1
+                else f"{name}=={min(versions)}"
+                for name, versions in read_locked_versions(lock).items()
+            )
+            Path(folder, lock).write_text("\n".join(lines))
+            options += ["--constraint", f"{folder}/{lock}"]
+        try:
+            run(VENV, *command, *options)
+        except subprocess.CalledProcessError:
+            for lock in locks:
+                reject_other_versions(file, lock)
+            raise
+
+
+def reject_other_versions(file: str, lock: str) -> None:
+    """Exit with an explanation if a file requires another version of a package than a lock file has."""
+    from pip._vendor.packaging.specifiers import SpecifierSet
+
+    locked = read_locked_versions(lock)
+    for name, specifier in REQUIREMENT.findall(Path(file).read_text("utf-8-sig", "replace")):
+        versions = sorted(locked.get(normalize(name), ()))
+        if versions and not any(SpecifierSet(specifier).filter(versions, prereleases=True)):
+            sys.exit(
+                f"error: {file} requires {name}{specifier}, but {lock} has {', '.join(versions)}; update or "
+                "delete the outdated file"
+            )
+
+
+def read_locked_versions(file: str) -> dict[str, set[str]]:
+    """Return the versions of the packages in a lock file, without the project's own."""
+    import json
+    import tomllib
+
+    folder = lock_folder(file)
+    text = (folder / file).read_text("utf-8-sig") if folder else ""
+    try:
+        document = json.loads(text or "{}") if file == "Pipfile.lock" else tomllib.loads(text)
+    except ValueError as error:
+        sys.exit(f"error: {file} cannot be read: {error}; create it again, or delete it")
+    if file == "Pipfile.lock":
+        packages = [{"name": name, **entry} for name, entry in document.get("default", {}).items()]
     else:
-        install_lock(file, groups, *pip)
+        packages = document.get("packages" if file == "pylock.toml" else "package", [])
+    versions: dict[str, set[str]] = {}
+    for package in packages:
+        if "version" in package and not package.get("source", {}).keys() & {"virtual", "editable"}:
+            versions.setdefault(normalize(package["name"]), set()).add(package["version"].lstrip("="))
+    return versions
+
+
+def normalize(name: str) -> str:
+    """Return a package's name as indexes compare it."""
+    return re.sub(r"[-_.]+", "-", name).lower()
 
 
 def read_pyproject() -> dict[str, Any]:
@@ -103,14 +174,13 @@ def run(environment: Path, command: str, *arguments: str, output: int | None = N
     program = ["python", "-P", "-m", "pip"] if command == "pip" else [command]
     argv = [f"{environment}/bin/{program[0]}", *program[1:], *arguments]
     # Tools keep their caches in their own environment, and use the installed Python.
-    overrides = {} if environment == VENV else {"HOME": str(environment), "UV_PYTHON_DOWNLOADS": "never"}
+    settings = {"HOME": str(environment), "UV_PYTHON": sys.executable, "UV_PYTHON_DOWNLOADS": "never"}
+    overrides = {} if environment == VENV else settings
     return subprocess.run(argv, check=True, stdout=output, text=True, env={**os.environ, **overrides}).stdout
 
 
 def install_lock(file: str, groups: Sequence[str], *pip: str) -> None:
     """Install another tool's lock file. The tool is removed afterwards."""
-    import tempfile
-
     with tempfile.TemporaryDirectory() as folder:
         if file == "pylock.toml":
             tool = create_venv(Path(folder), *pip, "uv")
@@ -126,8 +196,11 @@ def install_exported(file: str, groups: Sequence[str], folder: Path, *pip: str) 
     tool = TOOLS[file]
     create_venv(folder, *pip, tool.package)
     with override_python_constraint() as changed:
+        locked = read_locked_versions(file) if changed and file in LOCKS else {}
         if preparation := tool.before if lock_folder(file) and not changed else tool.lock:
             run(folder, *preparation.split())
+        if locked:
+            reject_changed_lock(file, locked)
         group_options = [f"{tool.group}={item}" for item in groups]
         exported = run(folder, *tool.export.split(), *group_options, output=subprocess.PIPE)
     os.chdir(lock_folder(file) or ".")  # Paths in the lock file are relative to its folder.
@@ -143,6 +216,17 @@ def install_exported(file: str, groups: Sequence[str], folder: Path, *pip: str) 
             run(VENV, *pip, *(["--no-deps"] if hashed else []), "--requirement", str(requirements))
 
 
+def reject_changed_lock(file: str, before: Mapping[str, set[str]]) -> None:
+    """Exit if a regenerated lock file has other versions. The newer Python may only add indirect packages."""
+    named = set(map(normalize, re.findall(r"[\w.-]+", Path("pyproject.toml").read_text("utf-8"))))
+    for name, versions in read_locked_versions(file).items():
+        if (name in before or name in named) and (added := versions - before.get(name, set())):
+            sys.exit(
+                f"error: {file} does not have {name} {min(added)}, which pyproject.toml requires on Python "
+                f"{sys.version_info[0]}.{sys.version_info[1]}; update the lock file"
+            )
+
+
 @contextlib.contextmanager
 def override_python_constraint() -> Iterator[bool]:
     """Temporarily make pyproject.toml accept the installed Python. Yield whether it changed.
@@ -152,7 +236,10 @@ def override_python_constraint() -> Iterator[bool]:
     """
     path = Path("pyproject.toml")
     text = path.read_text("utf-8") if path.exists() else ""
-    is_overridden = not all(accepts_this_python(match[3]) for match in PYTHON_CONSTRAINT.finditer(text))
+    document = read_pyproject() if text else {}
+    poetry = document.get("tool", {}).get("poetry", {}).get("dependencies", {})
+    constraints = document.get("project", {}).get("requires-python"), poetry.get("python")
+    is_overridden = not all(accepts_this_python(each) for each in constraints if isinstance(each, str))
     if is_overridden:
         path.write_text(
             PYTHON_CONSTRAINT.sub(rf"\1\2=={sys.version_info[0]}.{sys.version_info[1]}.*\2", text), "utf-8"

@@ -73,6 +73,12 @@ LOCKED = {PROJECT: PACKAGES, "uv.lock": UV}
     ({PROJECT: f'{PACKAGES}[tool.uv.sources]\nidna = {{ path = "x" }}\n'}, "| uv.lock"),
     ({PROJECT: POETRY, "poetry.lock": ""}, "poetry.lock |"),
     ({PROJECT: POETRY}, "| poetry.lock"),
+    (LOCKED | {PROJECT: UVS_GROUPS.replace("web", "checkout")}, "uv.lock+checkout |"),
+    (LOCKED | {PROJECT: PACKAGES + UVS_GROUPS.replace("web", "dev-tools")}, "uv.lock |"),
+    (
+        {PROJECT: f'{POETRYS_GROUPS}[dependency-groups]\ndocker = ["a"]\nextra = []'},
+        "| poetry.lock+web+docker",
+    ),
     ({PROJECT: POETRYS_GROUPS}, "| poetry.lock+web"),
     ({PROJECT: '[tool.poetry.group.main.dependencies]\nidna = "*"\n'}, "| poetry.lock"),
     ({PROJECT: PACKAGES, "pdm.lock": ""}, "pdm.lock |"),

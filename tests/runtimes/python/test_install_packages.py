@@ -5,6 +5,7 @@ import sys
 
 import pytest
 
+from runtimes.python.wrapper import install_packages
 from runtimes.python.wrapper.install_packages import override_python_constraint
 from tests.runtimes.toolchains import add_wrapper, write
 
@@ -31,7 +32,9 @@ def test_installs_from_first_dependency_file(tmp_path, named, project, reported)
 CURRENT_VERSION = f"{sys.version_info[0]}.{sys.version_info[1]}"
 
 
-@pytest.mark.parametrize("text", ['requires-python = "{}"', "[tool.poetry.dependencies]\npython = '{}'"])
+@pytest.mark.parametrize(
+    "text", ['[project]\nrequires-python = "{}"', "[tool.poetry.dependencies]\npython = '{}'"]
+)
 def test_relaxes_python_requirement_temporarily(tmp_path, monkeypatch, text):
     monkeypatch.chdir(tmp_path)
     others = ["~3.10", "^3.9,<3.11", "3.10.*", "3.10.13", "==3.10.*", ">=3.8 <3.11"]
@@ -41,3 +44,41 @@ def test_relaxes_python_requirement_temporarily(tmp_path, monkeypatch, text):
             assert changed == (rule in others), rule
             assert path.read_text() == text.format(f"=={CURRENT_VERSION}.*" if changed else rule)
         assert path.read_text() == text.format(rule)
+
+
+def test_python_of_another_tool_does_not_unlock_the_project(tmp_path, monkeypatch):
+    monkeypatch.chdir(write(tmp_path, {"pyproject.toml": '[tool.hatch.envs.oldest]\npython = "3.9"'}))
+    with override_python_constraint() as changed:
+        assert not changed
+
+
+PACKAGE = '[[package]]\nname = "Tea_Cup"\nversion = "3.10"\n'
+LOCKS = {
+    "uv.lock": f'{PACKAGE}[[package]]\nname = "own"\nversion = "1"\nsource = {{ virtual = "." }}',
+    "poetry.lock": PACKAGE,
+    "pylock.toml": PACKAGE.replace("package", "packages"),
+    "Pipfile.lock": '{"default": {"tea-cup": {"version": "==3.10"}}}',
+}
+
+
+@pytest.mark.parametrize("lock", LOCKS)
+def test_requirements_are_held_to_the_lock_file(tmp_path, lock):
+    add_wrapper("python", tmp_path)
+    code = write(tmp_path / "code", {"requirements.txt": "tea.cup==2.10", lock: LOCKS[lock]})
+    failing_pip = ["python", "-c", "import sys; print(open(sys.argv[-1]).read()); sys.exit(1)"]
+    command = [sys.executable, tmp_path / "wrapper/install_packages.py", f"requirements.txt,{lock}"]
+
+    done = subprocess.run([*command, *failing_pip], cwd=code, text=True, capture_output=True, check=False)
+
+    assert (done.returncode, done.stdout) == (1, "tea-cup==3.10\n")
+    assert f"requirements.txt requires tea.cup==2.10, but {lock} has 3.10" in done.stderr
+
+
+@pytest.mark.parametrize("before", [{"tea-cup": {"2.10"}}, {"other": {"1"}}])
+def test_lock_that_is_regenerated_for_a_newer_python_must_keep_its_versions(tmp_path, monkeypatch, before):
+    monkeypatch.setattr(install_packages, "VENV", tmp_path / "venv")
+    monkeypatch.chdir(write(tmp_path, {"pyproject.toml": 'dependencies = ["tea-cup"]', "uv.lock": PACKAGE}))
+
+    install_packages.reject_changed_lock("uv.lock", {"tea-cup": {"3.10"}})
+    with pytest.raises(SystemExit, match=r"uv\.lock does not have tea-cup 3\.10"):
+        install_packages.reject_changed_lock("uv.lock", before)
