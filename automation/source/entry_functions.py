@@ -16,10 +16,12 @@ from typing import Final, NamedTuple
 
 from automation.source import go_handlers, handler_files, nodejs_build_scripts, python_applications
 from automation.source.code import CHUNK_BYTES, Code
+from automation.source.entry_points import AmbiguousEntryPoint
 from automation.source.handler_files import DEFAULT_HANDLER, SCRIPTS, TYPESCRIPT
 from automation.source.languages import GO, NODEJS, PYTHON, Language
 from automation.source.nodejs_modules import HANDLER_NAMES, Script
-from automation.source.python_modules import Import, Modules, names_in
+from automation.source.nodejs_syntax import MAX_OUTLINE_BYTES
+from automation.source.python_modules import Import, Modules
 from kn_common import textfiles
 
 _HANDLER_NAMES: Final = (DEFAULT_HANDLER, "lambda_handler", "lambdaHandler")
@@ -27,6 +29,8 @@ _CONVENTIONAL_STEMS: Final = ("parser", "main", "handler", "index", "lambda_func
 _MAX_PARSED_BYTES: Final = 2 * CHUNK_BYTES
 _MAX_PARSED_FILES: Final = 200
 """Further files are only searched as text for a function named `handler`."""
+_MAX_SCRIPT_BYTES: Final = 2 * _MAX_PARSED_BYTES
+"""Limit on the scripts that are parsed, including those that others import."""
 _MAX_NESTED_FILES: Final = 10
 _NESTED_ENTRY: Final = re.compile(
     r"(?!(?:tests?|examples?|docs)/)[a-z]\w*/(?:handler|index|lambda_function|main)\.(?:py|[cm]?[jt]s)"
@@ -75,16 +79,17 @@ class Search:
     def __init__(self, code: Code, language: str | None, by_name: str, running: Running) -> None:
         """`by_name` is the file that the names of the files suggest, if any."""
         self._language, self._by_name, self._main = language, by_name, _find_main(code)
-        self._expected = (by_name, running.path)
-        expected = [
+        named = (
             path for path in (by_name, self._main) if not nodejs_build_scripts.is_unwritten_main(code, path)
-        ]
-        expected = list(filter(None, (running.path, *expected)))
+        )
+        self._expected = expected = list(filter(None, (running.path, *named)))
         nested = sorted(filter(_NESTED_ENTRY.fullmatch, code))[:_MAX_NESTED_FILES]
         paths = self._without_copies([*expected, *list_source_files(code)])
         self._nested = self._without_copies([*paths, *nested])[len(paths) :]
         self._code, self._parsed, mentioning = _read_sources(code, [*paths, *self._nested])
         self._modules = Modules(self._code)
+        self._script_bytes = 0
+        self._script = functools.cache(self._parse_script)
         self._list_imports = functools.cache(self._read_imports)
         self.list_reached = functools.cache(self._trace_imports)
         searched = {_module_of(path): path for path in paths if path in mentioning or path in expected}
@@ -97,11 +102,11 @@ class Search:
         """Return the functions that count."""
         found = [each for each in self.functions if each.is_handler or self._is_expected(each)]
         found = found or [each for each in self.functions if each.path == self._by_name]
-        modules = {each.module for each in found}
+        counted, modules = set(found), {each.module for each in found}
         found += [
             each
             for each in self.functions
-            if each not in found and not each.is_imported and modules & self.list_reached(each.path)
+            if each not in counted and not each.is_imported and modules & self.list_reached(each.path)
         ]
         if found and not any(each.is_handler for each in found):
             # These files may belong to a vendored package, so they cannot compete with a `handler`.
@@ -126,7 +131,7 @@ class Search:
         if not any(each.name == function.name and each.path in reached for each in found):
             return False
         module = self._modules.get(function.path) if function.path.endswith(".py") else None
-        is_used = module is not None and any(function.name in names_in(each) for each in module.statements)
+        is_used = module is not None and module.uses(function.name)
         return bool(own) or is_used or not (function.is_handler and self._is_entry_file(function.path))
 
     def _find_running(self, running: Running) -> EntryFunction | None:
@@ -163,6 +168,17 @@ class Search:
         is_output = path == self._main and "/" in path and not path.startswith("src/")
         return is_output and nodejs_build_scripts.has_build(self._code)
 
+    def _parse_script(self, path: str) -> Script:
+        self._script_bytes += (
+            min(self._code.members[path].size, MAX_OUTLINE_BYTES) if path in self._code else 0
+        )
+        if self._script_bytes > _MAX_SCRIPT_BYTES:
+            raise AmbiguousEntryPoint(
+                "the scripts are too large to search for an entry point; set spec.runtime.handler to "
+                "`module.function`"
+            )
+        return Script(self._code, path)
+
     def _trace_imports(self, path: str) -> frozenset[str]:
         """Return the files that a file imports, directly or not. In a cycle, it is among them."""
         files = handler_files.reachable_files(self._code, path, self._list_imports)
@@ -171,7 +187,7 @@ class Search:
     def _read_imports(self, path: str) -> set[str]:
         if path.endswith((".py", ".go")):
             return self._modules.imported_files(path) if path.endswith(".py") else set()
-        imported = Script(self._code, path).imported_files()
+        imported = self._script(path).imported_files()
         if self._is_built(path):
             source = self._find_source(path)
             imported |= {source} if source else set(handler_files.sources(self._code, "src/", SCRIPTS))
@@ -220,7 +236,7 @@ class Search:
         source = path if path in code else self._find_source(path)
         if not source or code.members[source].size > CHUNK_BYTES:
             return [EntryFunction(path, DEFAULT_HANDLER, is_imported=True)]
-        script = Script(code, source)
+        script = self._script(source)
         found = [EntryFunction(path, *each) for each in script.list_event_functions().items()]
         if not script.has_hidden_exports or any(each.is_handler for each in found):
             return found
@@ -230,14 +246,15 @@ class Search:
             return found
         # It passes on the exports of other files, or of a package.
         others = self.list_reached(source) - {source}
-        names = {name for other in others for name in Script(code, other).exports} - {"default"}
+        names = {name for other in others for name in self._script(other).exports} - {"default"}
         passed = [name for name in HANDLER_NAMES if name in names] if others else [DEFAULT_HANDLER]
-        own = [each for each in found if script.exports[each.name].parameters is not None]
+        own = [each for each in found if not each.is_imported]
         if own and not others:
             return own
-        return [
-            EntryFunction(path, name, True) for name in passed if name not in script.exports
-        ] + own or found
+        imported = [
+            EntryFunction(path, name, is_imported=True) for name in passed if name not in script.exports
+        ]
+        return imported + own or found
 
 
 def language_of(path: str) -> Language:

@@ -96,7 +96,7 @@ class Script:
                 and not is_application
                 and (is_handler or (value.variable or name) not in seen)
             ):
-                found[name] = value.is_imported and not is_handler
+                found[name] = (value.is_imported or value.callee == "require") and not is_handler
             seen |= {name, value.variable}
         return found
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 _READ_BYTES: Final = 1024
 """The parser reads this much at a time. Other threads can run only between its reads."""
-_MAX_BYTES: Final = 128 * 1024
+MAX_OUTLINE_BYTES: Final = 128 * 1024
 """A tree can be hundreds of times larger than its source. Of a longer file, only both ends are read."""
 _CPU_SECONDS, _CPU_SECONDS_PER_BYTE = 0.02, 8e-6
 """The parser's budget. Valid code needs a tenth of it, but error recovery can take quadratic time."""
@@ -90,9 +90,9 @@ class Outline:
 @functools.lru_cache(maxsize=4)
 def read_outline(source: bytes, *, is_typescript: bool) -> Outline:
     """Return the outline of a file."""
-    half = _MAX_BYTES // 2
+    half = MAX_OUTLINE_BYTES // 2
     parts = [source]
-    if len(source) > _MAX_BYTES:
+    if len(source) > MAX_OUTLINE_BYTES:
         start = source.find(b"\n", -half, -half // 2) + 1 or len(source) - half
         parts = [source[:half], source[start:].rjust(len(source))]  # The padding keeps the offsets.
     trees = [parse_script(part, is_typescript=is_typescript) for part in parts]
@@ -107,7 +107,7 @@ def parse_script(source: bytes, *, is_typescript: bool) -> "Node":
     from tree_sitter import Parser
 
     parser = Parser(_load_grammar(is_typescript))
-    deadline = time.thread_time() + _CPU_SECONDS + _CPU_SECONDS_PER_BYTE * min(len(source), _MAX_BYTES)
+    deadline = time.thread_time() + _CPU_SECONDS + _CPU_SECONDS_PER_BYTE * min(len(source), MAX_OUTLINE_BYTES)
     # py-tree-sitter 0.25 never frees the objects that `read` returns, so all reads share one.
     buffer = bytearray(_READ_BYTES)
 

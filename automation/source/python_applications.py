@@ -340,8 +340,8 @@ def _takes_event(modules: Modules, module: Module, name: str) -> bool:
     value = module.bindings[name][-1]
     if isinstance(value, Import):
         is_module = not value.name or modules.locate(submodule(value), module.path)
-        is_own = name.endswith("handler") or modules.locate(value.module, module.path)
-        return bool(is_own and not is_module)
+        is_passed_on = modules.locate(value.module, module.path) and not module.uses(name)
+        return bool(not is_module and (name.endswith("handler") or is_passed_on))
     calls = [node for node in module.walk() if isinstance(node, ast.Call)]
     receivers = {dotted_name(call.func) for call in calls if name in map(dotted_name, call.args)}
     if any(map(_HANDLER_REGISTRATION.fullmatch, receivers)):

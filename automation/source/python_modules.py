@@ -61,6 +61,10 @@ class Module:
             else:
                 yield statement
 
+    def uses(self, name: str) -> bool:
+        """Return whether the module reads a name, other than in its main block."""
+        return any(name in names_in(statement) for statement in self.statements)
+
     def walk(self) -> Iterator[ast.AST]:
         """Yield all nodes of the module."""
         return (node for statement in self._tree for node in ast.walk(statement))

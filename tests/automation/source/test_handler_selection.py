@@ -124,6 +124,11 @@ def test_handler_that_imports_the_others_runs(files, entry):
         TRANSFER_JS | {"index.js": "const a = require('./transfer'); module.exports = (b) => a.handler(b)"},
         "index.default transfer.handler",
     ),
+    wrapped_default_export=(
+        HELPER_JS | {"index.js": "const a = require('./parser'); module.exports = wrap((b) => a.parse(b))"},
+        "index.default parser.parse",
+    ),
+    used_fallback=({"main.py": "from a import parse\ndef run(b): parse(b)", "a.py": PARSE}, "a.parse"),
     languages=(HELPER | {"index.js": JS}, "parser.parse index.handler"),
     go=({"a.go": go("Handle", "parse", package="main")}, "a.Handle a.parse"),
     fallback_that_does_not_count=({"blocks.py": PARSE, "abi.py": ""}, "blocks.parse"),
@@ -146,6 +151,7 @@ def test_anything_else_is_rejected_with_settings_that_work(files, expected):
         {"a.py": PARSE, "b.py": "", "site/app.py": "app = Flask(1)", "site/requirements.txt": ""},
         "site/app.py",
     ),
+    ({f"a{number}.js": JS + " " * 2**17 for number in range(40)}, "too large to search"),
     ({"handler.py.txt": PY, "README.md": ""}, "files found: README.md, handler.py.txt"),
 )
 def test_rejection_names_what_was_found(files, problem):
