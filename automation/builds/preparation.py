@@ -229,7 +229,7 @@ def _describe_upload(request: CodeRequest, code: Code, detected: DetectedHandler
     """Yield notes on the uploaded files. The CLI and Pulumi check most of this before they upload."""
     event = request.event
     yield from code.notes
-    yield from upload_notes.describe_misread_files(code, detected.entry)
+    yield from upload_notes.describe_misread_files(code)
     if isinstance(event, FunctionDeploy) and (event.layers or event.managed_by or event.upgrade):
         return
     if not request.repeated:

@@ -1,13 +1,11 @@
 """Notes on uploaded files that their author probably did not mean to deploy as they are."""
 
-import codecs
 import re
 from collections.abc import Iterator
 from typing import Final
 
 from automation.source.archives import SUFFIXES
 from automation.source.code import Code
-from automation.source.handler_files import SCRIPTS
 from automation.source.limits import list_paths
 
 DURABLE_SDK: Final = re.compile(r"\baws_durable_execution_sdk_python\b|@aws/durable-execution-sdk-js\b")
@@ -19,14 +17,9 @@ def describe_files(code: Code) -> Iterator[str]:
         yield f"not extracted: {list_paths(paths)}; to deploy an archive, remove the code beside it"
 
 
-def describe_misread_files(code: Code, entry: str) -> Iterator[str]:
-    """Yield notes on names and encodings that work on Windows, and cause no error in the build."""
+def describe_misread_files(code: Code) -> Iterator[str]:
+    """Yield notes on names that work on Windows, and cause no error in the build."""
     for path in code:
         for name in ("requirements.txt", "package.json"):
             if name not in code and path.lower() in (name, f"{name}.txt"):
                 yield f"the packages in {path} are not installed; rename it to {name}"
-    if entry.endswith(SCRIPTS) and entry in code:
-        try:
-            codecs.getincrementaldecoder("utf-8")().decode(code.head(entry))
-        except UnicodeDecodeError as error:
-            yield f"{entry} is not UTF-8 (byte {error.start + 1}), so its text is garbled; save it as UTF-8"

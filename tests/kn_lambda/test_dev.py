@@ -70,7 +70,7 @@ OTHER |= {"lib/tea.py": "PRICE = 3"}
     (STATE, "", [None, None, 60]),
     (STATE, "timeoutSeconds: 7, env: {MODE: fast, HANDLER_EVENT: mixed}", [CALL, "fast", 7]),
     (OTHER, "runtime: {handler: parser.other}, env: {PYTHONPATH: lib, MODE: , DURABLE: 'true'}", [3, ""]),
-    ({"parser.py": "def handler(event):\n    return event.type"}, "", CALL),
+    ({"parser.py": "def handler(event):\n    return event.get('source')"}, "", None),
 )
 def test_runs_function_as_deployed(files, spec, expected, dev):
     assert dev(files | {"function.yaml": spec and f"spec: {{{spec}}}"})[0] == [expected]

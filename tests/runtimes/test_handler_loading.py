@@ -85,6 +85,7 @@ MODULE = {"package.json": '{"type": "module"}'}
         ("exports.parse = () => 'called'", "parser.nope", "called"),
         ({"app.js": "exports.lambdaHandler = () => 'called'"}, "app.handler", "called"),
         ("module.exports = () => 'called'", "", "called"),
+        ("module.exports = () => 'called'; module.exports.parse = () => 1", "parser.default", "called"),
         ({"parser.mjs": "export default () => 'called'"}, "", "called"),
         ({"parser.mjs": "export const handler = () => 'called'"}, "", "called"),
         ({"parser.js": "await 0; export const handler = () => 'called'", **MODULE}, "", "called"),

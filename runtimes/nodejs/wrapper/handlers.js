@@ -241,6 +241,7 @@ function findFunction(module, exported, wanted) {
   for (const name of names) {
     const holder = holders.find((candidate) => isPlainFunction(candidate[name]));
     if (holder) return { name, call: holder[name] };
+    if (wanted === 'default' && isPlainFunction(exported)) break; // the module itself
   }
   if (isPlainFunction(exported)) return { name: 'default', call: exported };
   const exportedNames = holders.flatMap((candidate) => Object.keys(candidate).filter((name) => isPlainFunction(candidate[name])));

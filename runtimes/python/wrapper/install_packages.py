@@ -52,8 +52,8 @@ LOCKS = ("pylock.toml", "uv.lock", "poetry.lock", "pdm.lock", "Pipfile.lock")
 
 PYTHON_CONSTRAINT = re.compile(r"""(?m)^((?:requires-)?python\s*=\s*)(["'])(.*?)\2""")
 """Matches the Python version constraint in pyproject.toml, including Poetry's, and other tools' keys."""
-REQUIREMENT = re.compile(r"(?m)^([\w.-]+)(?:\[.*\])? *((?:[<>=!~]=|[<>]) *\d[\w.*]*)")
-"""Matches a line's package and its first version clause."""
+REQUIREMENT = re.compile(r"(?m)^(?!.*;)([\w.-]+)(?:\[.*\])? *((?:[<>=!~]=|[<>]) *\d[\w.*]*)")
+"""Matches a line's package and its first version clause, unless a marker makes it conditional."""
 VERSION_CLAUSE = re.compile(r"([~^<>=!]*)\s*(\d[\d.]*(?:\*)?)")
 
 VENV = Path(__file__).absolute().parents[1] / "venv"
@@ -91,6 +91,8 @@ def install_within(locks: Sequence[str], file: str, *command: str) -> None:
     with tempfile.TemporaryDirectory() as folder:
         options = []
         for lock in locks:
+            reject_other_versions(file, lock)
+            print(f"installing dependencies from {file}, constrained by {lock}", flush=True)  # noqa: T201
             # A lock file has several versions of a package if they depend on the platform.
             lines = (
                 f"{name}>={min(versions, key=Version)},<={max(versions, key=Version)}"
@@ -100,12 +102,7 @@ def install_within(locks: Sequence[str], file: str, *command: str) -> None:
             )
             Path(folder, lock).write_text("\n".join(lines))
             options += ["--constraint", f"{folder}/{lock}"]
-        try:
-            run(VENV, *command, *options)
-        except subprocess.CalledProcessError:
-            for lock in locks:
-                reject_other_versions(file, lock)
-            raise
+        run(VENV, *command, *options)
 
 
 def reject_other_versions(file: str, lock: str) -> None:

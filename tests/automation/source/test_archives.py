@@ -301,7 +301,5 @@ def test_notes_name_an_archive_beside_code():
 
 
 def test_notes_name_files_that_only_windows_reads_correctly():
-    files = code({"index.js": "'é';".encode("cp1252"), "Package.json": "{}"})
-    name, encoding = upload_notes.describe_misread_files(files, "index.js")
+    (name,) = upload_notes.describe_misread_files(code("index.js Package.json"))
     assert name == "the packages in Package.json are not installed; rename it to package.json"
-    assert encoding.startswith("index.js is not UTF-8 (byte 2)")

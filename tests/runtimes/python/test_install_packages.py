@@ -64,14 +64,20 @@ LOCKS = {
 @pytest.mark.parametrize("lock", LOCKS)
 def test_requirements_are_held_to_the_lock_file(tmp_path, lock):
     add_wrapper("python", tmp_path)
-    code = write(tmp_path / "code", {"requirements.txt": "tea.cup==2.10", lock: LOCKS[lock]})
-    failing_pip = ["python", "-c", "import sys; print(open(sys.argv[-1]).read()); sys.exit(1)"]
-    command = [sys.executable, tmp_path / "wrapper/install_packages.py", f"requirements.txt,{lock}"]
+    printing_pip = ["python", "-c", "import sys; print(open(sys.argv[-1]).read())"]
+    command = [
+        sys.executable,
+        tmp_path / "wrapper/install_packages.py",
+        f"requirements.txt,{lock}",
+        *printing_pip,
+    ]
 
-    done = subprocess.run([*command, *failing_pip], cwd=code, text=True, capture_output=True, check=False)
+    def install(requirements):
+        code = write(tmp_path / "code", {"requirements.txt": requirements, lock: LOCKS[lock]})
+        return subprocess.run(command, cwd=code, text=True, capture_output=True, check=False)
 
-    assert (done.returncode, done.stdout) == (1, "tea-cup==3.10\n")
-    assert f"requirements.txt requires tea.cup==2.10, but {lock} has 3.10" in done.stderr
+    assert install("tea.cup>=2\ntea-cup==1; os_name == 'nt'").stdout.endswith(f"{lock}\ntea-cup==3.10\n")
+    assert f"requirements.txt requires tea.cup==2.10, but {lock} has 3.10" in install("tea.cup==2.10").stderr
 
 
 @pytest.mark.parametrize("before", [{"tea-cup": {"2.10"}}, {"other": {"1"}}])
