@@ -533,7 +533,9 @@ paths:
         '503': *invocation_error
         '504': *invocation_error
       security: [{token: []}, {}]
-      requestBody: {content: {application/json: {schema: {}}}, description: The payload that the function receives as its event.}
+      requestBody:
+        content: {application/json: {schema: {}}, application/octet-stream: {schema: {type: string, format: binary}}}
+        description: The payload that the function receives as its event.
     parameters: &function
     - &third_party_in_path
       name: third_party_id
@@ -1803,6 +1805,7 @@ components:
         succeeded: {type: boolean}
         statusCode: {type: integer, description: The status of the result. It is absent if the handler has not returned.}
         result: {description: 'The handler''s return value, or null.'}
+        isBase64Encoded: {type: boolean, description: Whether `result` is binary data in base64.}
         error: {type: [object, 'null'], properties: {code: {type: string}, message: {type: string}}, required: [code, message]}
         willReplay: {type: boolean, description: Whether another outcome follows after an automatic replay.}
         eventDiscarded: {type: boolean, description: Whether the failed event has no dead letter.}

@@ -95,6 +95,7 @@ GATE_PATHS = (
     "tests/e2e/platforms/test_temporary_platform.py::test_typescript_backend_compiles_and_runs",
     "tests/e2e/platforms/test_temporary_platform.py::test_two_platforms_run_at_once",
     "tests/e2e/platforms/test_tenant_deletion.py::test_marker_of_a_deleted_tenant_is_found_nowhere",
+    "tests/e2e/platforms/test_values.py",
     "tests/e2e/test_main_path.py",
     "tests/kn_lambda/test_package.py",
     "tests/rabbitmq/test_consumer.py",

@@ -32,6 +32,7 @@ from automation.dead_letters.stores import (
 )
 from automation.errors import InvalidEvent
 from automation.events.amqp_message import AmqpMessage
+from automation.events.broker_escapes import escape_structured
 from automation.events.http_binding import STRUCTURED, is_structured
 from automation.events.http_event import parse_http_event, structured_attributes
 from automation.events.json_members import read_members
@@ -158,7 +159,8 @@ class _Broker:
         self._http = urllib3.PoolManager(timeout=_TIMEOUT_SECONDS, retries=False)
 
     def publish(self, message: AmqpMessage) -> None:
-        self.request("POST", "", message.body if is_structured(message.content_type) else _event(message))
+        event = message.body if is_structured(message.content_type) else _event(message)
+        self.request("POST", "", escape_structured(event))
 
     def request(self, method: str, path: str, body: bytes) -> bytes:
         headers = {"content-type": STRUCTURED}

@@ -56,6 +56,7 @@ from automation.dead_letters.stores import (
     Visit,
 )
 from automation.events.amqp_message import AmqpMessage
+from automation.events.broker_escapes import escape_message
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 from components.manifests.amqp_variables import QueueVariables, Server
 from components.manifests.rabbitmq_topology import shares_exchange
@@ -280,6 +281,9 @@ class RabbitmqSession:
 
     async def replay(self, selected: SelectedMessage, message: AmqpMessage) -> None:
         """Publish an event, and acknowledge its dead letter once RabbitMQ has confirmed it."""
+        # The sink has decoded the attributes. What RabbitMQ has dead-lettered is as it was published.
+        if not self._settings.internal_queue and "x-death" not in selected.message.headers:
+            message = escape_message(message)
         _require_publishable(message)
         async with self._opening:
             if self._publish_channel is None:

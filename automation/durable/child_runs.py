@@ -5,8 +5,10 @@ from collections.abc import Sequence
 from typing import Any
 
 from automation.durable.environment import RunEnvironment
-from automation.durable.operations import CHAINED_INVOKE, RequestRejected
+from automation.durable.operations import CHAINED_INVOKE, FAILED, RequestRejected
 from automation.durable.run_state import Execution
+from automation.events import untrusted_json
+from automation.events.results import describe_error_status, unwrap_result
 
 
 def resolve_targets(
@@ -27,6 +29,10 @@ def result_for_parent(execution: Execution) -> dict[str, Any]:
     status, error = execution.status, execution.error
     if status == "TIMED_OUT":
         error = {"ErrorType": "ChainedInvoke.Timeout", "ErrorMessage": "CHAINED_INVOKE timed out"}
+    returned = {"statusCode": 200, "body": untrusted_json.loads_or_text(execution.result or "null")}
+    if message := describe_error_status(unwrap_result(returned)["statusCode"]):
+        error = {"ErrorType": "RUNTIME_ERROR", "ErrorMessage": message}
+        return {"status": FAILED, "payload": None, "error": error}
     return {"status": status, "payload": execution.result, "error": error}
 
 

@@ -6,7 +6,10 @@ from typing import Any, Final, NamedTuple, Protocol, Self
 
 from automation.durable.operations import FAILED, SUCCEEDED, Json
 from automation.durable.run_state import Execution
+from automation.events.results import describe_error_status
 
+RETURNED_RESPONSE_HEADER: Final = "knative-lambda-returned-response"
+"""A runtime wrapper's sign that the handler itself has returned the result's status."""
 _BUSY_STATUSES: Final = (429, 503)
 
 
@@ -26,8 +29,13 @@ class InvocationOutcome(NamedTuple):
         return cls(error={"ErrorType": kind, "ErrorMessage": message})
 
     @classmethod
-    def of_response(cls, status: int, body: bytes, *, is_event: bool, durable: bool) -> Self:
-        """Convert a function's response. A 404 that is no event means that no revision is ready."""
+    def of_response(
+        cls, status: int, body: bytes, *, is_event: bool, durable: bool, has_own_status: bool = False
+    ) -> Self:
+        """Convert a function's response. A 404 that is no event means that no revision is ready.
+
+        `has_own_status` says whether the response has RETURNED_RESPONSE_HEADER.
+        """
         if status in _BUSY_STATUSES or (status == 404 and not is_event):
             is_busy = is_event or status == 429
             return cls(is_unreached=True, obstacle="" if is_busy else f"the gateway returned {status}")
@@ -46,7 +54,11 @@ class InvocationOutcome(NamedTuple):
             }
             return cls(error=problem) if durable else cls({"Status": FAILED, "Error": problem})
         result = response.get("result", response)
-        output = result["body"] if isinstance(result, dict) and "body" in result else result
+        is_wrapped = isinstance(result, dict) and "body" in result
+        if is_wrapped and not durable:
+            is_error = describe_error_status(result.get("statusCode"))
+            is_wrapped = not (has_own_status or is_error or result.get("isBase64Encoded"))
+        output = result["body"] if is_wrapped else result
         return cls(output if durable else {"Status": SUCCEEDED, "Result": json.dumps(output)})
 
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 from urllib.parse import unquote
 
 from automation.durable import origins
-from automation.durable.environment import InvocationOutcome
+from automation.durable.environment import RETURNED_RESPONSE_HEADER, InvocationOutcome
 from automation.durable.journal import Journal
 from automation.durable.open_runs import OpenRun, OpenRuns
 from automation.durable.operations import (
@@ -63,6 +63,8 @@ AWS: Final = "aws"
 """Source of the runs that AWS clients start."""
 _COPIED_ON_RETRY: Final = ("input", "correlation_id", "traceparent", "metadata")
 _INVOKE: Final = f"{TYPE_PREFIX}invoke.async"
+_CHILD_RESULT: Final = f"{TYPE_PREFIX}durable.returned"
+"""The type of a response that only holds events. No callback reports it."""
 
 _LOG: Final = logging.getLogger(__name__)
 
@@ -113,6 +115,8 @@ class DurableFunctions:
 
     def start_run(self, invocation: Invocation, state: FunctionState) -> Execution:
         """Start the run for an invocation, once per event."""
+        if invocation.is_bytes:
+            raise InvalidEvent(origins.BINARY_INPUT_ERROR)
         meta, run = invocation.meta, run_id(invocation.function, invocation.meta.source, invocation.meta.id)
         metadata = {
             name: value for name, value in invocation.metadata.items() if name not in ("deadlineAt", "event")
@@ -214,8 +218,8 @@ class DurableFunctions:
             state = self._find_state(other)
         if state.deployment is None:
             return None
-        inherited_keys = ("correlation_id", "traceparent", "metadata", "by")
-        inherited = {key: execution.origin[key] for key in inherited_keys}
+        inherited_keys = ("correlation_id", "traceparent", "metadata", "by", "chain")
+        inherited = {key: execution.origin[key] for key in inherited_keys if key in execution.origin}
         event = {"id": operation, "source": execution.arn, "type": _INVOKE, "subject": ""}
         run = run_id(state.function, event["source"], event["id"])
         return {
@@ -264,7 +268,11 @@ class DurableFunctions:
             )
         is_event = "ce-type" in response.headers
         return InvocationOutcome.of_response(
-            response.status, response.body, is_event=is_event, durable=durable
+            response.status,
+            response.body,
+            is_event=is_event,
+            durable=durable,
+            has_own_status=RETURNED_RESPONSE_HEADER in response.headers,
         )
 
     def invocation_timeout(self, execution: Execution) -> float:
@@ -305,8 +313,7 @@ class DurableFunctions:
         )
         self._store.add([entry])
         self.on_suspended(execution)
-        if "parent" not in execution.origin:
-            self._publish_result(execution, self.result_event(execution))
+        self._publish_result(execution)
         for revision in execution.revisions:
             self.open_runs.remove(FunctionId(*execution.origin["function"]), OpenRun(revision, execution.id))
         self.outcomes[execution.status.lower()] += 1
@@ -362,13 +369,21 @@ class DurableFunctions:
         context_id = data.get("contextId") if is_scheduled else None
         return {"contextId": context_id} if isinstance(context_id, str) else {}
 
-    def _publish_result(self, execution: Execution, response: ResponseEvent) -> None:
+    def _publish_result(self, execution: Execution) -> None:
+        """Publish a run's outcome, and the events that it has returned. A child run has no outcome."""
+        has_events = execution.status == SUCCEEDED and are_events(_parse_result(execution.result))
+        is_child = "parent" in execution.origin
+        if is_child and not has_events:
+            return
+        response = self.result_event(execution)
         headers = response.headers.items()
         attributes = {
             name.removeprefix("ce-"): unquote(value) for name, value in headers if name.startswith("ce-")
         }
         attributes[TENANT_ATTRIBUTE] = execution.origin["function"][0]
-        if execution.status == SUCCEEDED and are_events(_parse_result(execution.result)):
+        if is_child:
+            attributes["type"] = _CHILD_RESULT
+        if has_events:
             attributes[HOLDS_EVENTS] = "true"  # the control plane receives this and publishes the events
         body = encode({**attributes, "datacontenttype": "application/json", "data": JsonText(response.body)})
         try:

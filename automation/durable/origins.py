@@ -5,6 +5,9 @@ from typing import Any, Final
 from automation.events.configuration import Durable
 from automation.events.model import FunctionId
 
+BINARY_INPUT_ERROR: Final = (
+    "the input of a durable function must be JSON or text, but it is binary data; send it as a base64 string"
+)
 _ACCOUNT: Final = "000000000000"
 
 

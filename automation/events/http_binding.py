@@ -4,6 +4,7 @@ Each receiver decides which events it accepts. The control plane accepts only JS
 and the dead-letter sink accepts even invalid events.
 """
 
+import re
 from typing import Final
 
 NESTED_EVENTS_PREFIX: Final = "application/cloudevents"
@@ -23,11 +24,22 @@ TRACE: Final = ("traceparent", "tracestate")
 
 UNQUOTED: Final = "".join(chr(code) for code in range(0x21, 0x7F) if chr(code) not in '"%')
 """Characters that are not percent-encoded in the header of an attribute."""
+CHARSET: Final = re.compile(r"""(charset\s*=\s*["']?)([\w.:-]+)""", re.IGNORECASE)
 
 
 def media_type(content_type: str) -> str:
     """Return a content type without its parameters, in lower case."""
     return content_type.partition(";")[0].strip().lower()
+
+
+def is_json(content_type: str) -> bool:
+    """Return whether data of this content type is JSON."""
+    return media_type(content_type).endswith(("/json", "+json"))
+
+
+def with_utf8(content_type: str) -> str:
+    """Return the content type for the text of a structured event, once it is a body of its own."""
+    return CHARSET.sub(r"\1utf-8", content_type)
 
 
 def is_structured(content_type: str | None) -> bool:

@@ -73,7 +73,7 @@ def structured_attributes(body: bytes) -> dict[str, str]:
     if not isinstance(document, dict):
         return {}
     return {
-        name: str(value).encode("utf-8", "replace").decode()
+        name: value.encode("utf-8", "replace").decode() if isinstance(value, str) else json.dumps(value)
         for name, value in document.items()
         if isinstance(value, str | int) and name not in _DATA_MEMBERS
     }

@@ -12,6 +12,7 @@ from typing import Final
 from automation.events.json_text import JsonText, to_json_text
 
 _SEPARATOR: Final = re.compile(r"\s*(?:[{,:]\s*)?")
+_NEXT_ITEM: Final = re.compile(r"[^\s,]")
 _DECODER: Final = json.JSONDecoder(parse_int=len)
 """It only finds the ends of values. `int` would reject a number with thousands of digits."""
 MAX_DECODED_BYTES: Final = 256 * 1024
@@ -48,6 +49,15 @@ def find_members(body: bytes, *, rejects_duplicates: bool = False) -> dict[str, 
         if len(members) > _MAX_MEMBERS and len(body) > MAX_DECODED_BYTES:
             raise ValueError(f"the object has more than {_MAX_MEMBERS} members")
     return members
+
+
+def read_items(body: bytes) -> list[bytes]:
+    """Return the original text of the items of a valid array in UTF-8."""
+    text, position, items = body.decode("latin-1"), body.index(b"[") + 1, []
+    while (item := _NEXT_ITEM.search(text, position)) and item[0] != "]":
+        position = _skip_value(text, item.start())
+        items.append(body[item.start() : position])
+    return items
 
 
 def replace_members(body: bytes, added: Mapping[str, str], removed: Container[str] = ()) -> bytes:

@@ -538,6 +538,8 @@ class Outcome:
     """The limit that such a body exceeds, so that its entries are unknown."""
     status_code: int | None = None
     """The status of the result, or None if the handler has not returned one."""
+    is_binary: bool = False
+    """Whether the result is the base64 of bytes."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -37,6 +37,7 @@ def _read_outcome(context: ParseContext, *, succeeded: bool) -> Outcome:
         decoded_entries=_read_entries(decoded) if has_encoded_entries else None,
         decoding_error=decoded.reason if isinstance(decoded, UnreadableValue) else "",
         status_code=status if type(status := returned.get("statusCode")) is int else None,
+        is_binary=result.get("isBase64Encoded") is True and isinstance(body, str),
     )
 
 

@@ -6,6 +6,8 @@ to forward an event.
 """
 
 import base64
+import codecs
+import contextlib
 import json
 from collections.abc import Mapping
 from dataclasses import replace
@@ -13,7 +15,7 @@ from typing import Any, Final
 
 from automation.errors import InvalidEvent
 from automation.events.field_readers import format_value
-from automation.events.http_binding import media_type
+from automation.events.http_binding import CHARSET, is_json, media_type
 from automation.events.http_event import HttpEvent
 from automation.events.json_text import JsonText, to_json_text
 from automation.events.model import (
@@ -94,14 +96,19 @@ def _payload(event: HttpEvent) -> tuple[JsonText | None, bool]:
             base64.b64decode(document["data_base64"], validate=True),
             document.get("datacontenttype"),
         )
-    content_type = media_type(content_type or _JSON)
-    if not body:
-        return None, False
-    if content_type == _JSON or content_type.endswith("+json"):
-        return _optional_json(json.loads(body)), False
-    if content_type.startswith("text/"):
-        return to_json_text(body.decode()), False
+    if is_json(content_type or _JSON):
+        return _optional_json(json.loads(body or "null")), False
+    if media_type(content_type).startswith("text/"):
+        with contextlib.suppress(LookupError, UnicodeError):
+            return to_json_text(body.decode(_read_charset(content_type))), False
     return to_json_text(base64.b64encode(body).decode()), True
+
+
+def _read_charset(content_type: str) -> str:
+    """Return the charset as the runtime wrappers interpret it. Raises LookupError."""
+    match = CHARSET.search(content_type)
+    name = codecs.lookup(match[2]).name if match else "utf-8"
+    return {"ascii": "utf-8", "iso8859-1": "cp1252"}.get(name, name)
 
 
 def _optional_json(data: Any) -> JsonText | None:

@@ -10,7 +10,7 @@ from typing import Any, Final
 from automation.errors import InvalidEvent
 from automation.events import event_rules
 from automation.events.encoding import to_binary_headers, to_structured_body
-from automation.events.http_binding import STRUCTURED, media_type
+from automation.events.http_binding import STRUCTURED, is_json, with_utf8
 from automation.events.http_event import HttpEvent
 from automation.events.json_members import read_members, replace_members
 from automation.events.json_text import JsonText
@@ -104,8 +104,9 @@ def event_content(event: HttpEvent) -> dict[str, Any]:
     """
     if not event.structured:
         # Base64 needs no escaping, and the JSON encoder would block every thread while it checks that.
-        data = {"data_base64": JsonText(b'"%b"' % base64.b64encode(event.body))} if event.body else {}
-        return {"datacontenttype": event.content_type or _JSON, **data}
+        data = {"data_base64": JsonText(b'"%b"' % base64.b64encode(event.body))}
+        content_type = event.content_type or _JSON
+        return {"datacontenttype": content_type, **(data if event.body or not is_json(content_type) else {})}
     members = read_members(event.body)
     fields = {name: members[name] for name in event_rules.DATA_FIELDS if members.get(name, _NULL) != _NULL}
     return {"datacontenttype": event.attributes.get("datacontenttype") or _JSON, **fields}
@@ -136,6 +137,6 @@ def _decode_content(content: Mapping[str, Any]) -> tuple[str, bytes]:
     content_type, data = content["datacontenttype"], content.get("data", b"")
     if "data_base64" in content:
         return content_type, base64.b64decode(json.loads(content["data_base64"]), validate=True)
-    if data.startswith(b'"') and not media_type(content_type).endswith(("/json", "+json")):
-        return content_type, json.loads(data).encode()
+    if data.startswith(b'"') and not is_json(content_type):
+        return with_utf8(content_type), json.loads(data).encode()
     return content_type, data

@@ -49,6 +49,7 @@ def build_callback(
         "succeeded": outcome.succeeded,
         **({} if outcome.status_code is None else {"statusCode": outcome.status_code}),
         "result": outcome.result,
+        **({"isBase64Encoded": True} if outcome.is_binary else {}),
         "error": None if outcome.succeeded else {"code": outcome.code, "message": outcome.error},
         "willReplay": outcome.will_replay,
         **({"eventDiscarded": True} if outcome.is_event_discarded else {}),

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 from urllib.parse import unquote
 
+from automation.durable.environment import RETURNED_RESPONSE_HEADER
 from automation.events.configuration import Durable, Schedule
 from automation.events.http_binding import STRUCTURED
 from automation.events.types import TYPE_PREFIX
@@ -33,6 +34,8 @@ class Reply(NamedTuple):
     status: int
     attributes: Mapping[str, str]
     body: dict[str, Any]
+    has_own_status: bool = False
+    """Whether the handler itself has returned the result's status."""
     """Has a `result` or an `error`, unless a durable run has not finished."""
 
 
@@ -65,7 +68,8 @@ class Target:
             attributes = {
                 name.lower()[3:]: unquote(text) for name, text in headers if name.lower().startswith("ce-")
             }
-            return Reply(response.status, attributes, json.load(response))
+            has_own_status = RETURNED_RESPONSE_HEADER in response.headers
+            return Reply(response.status, attributes, json.load(response), has_own_status)
 
     def is_healthy(self, handler: str) -> bool:
         """Return whether the runtime is serving. `handler` is its HANDLER variable."""

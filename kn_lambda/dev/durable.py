@@ -69,7 +69,7 @@ class _MemoryObjects:
 class LocalRuns:
     """Starts durable runs, and implements RunEnvironment for them. Thread-safe.
 
-    `on_result` receives a function's name and the result of each run that no other run has started.
+    `on_result` receives a function's name and the result of each run.
     """
 
     def __init__(
@@ -101,9 +101,16 @@ class LocalRuns:
 
     def start(self, name: str, event: Mapping[str, Any]) -> Execution:
         """Start a function's run for a structured event, once per event. Raises RequestRejected."""
-        data, metadata = event.get("data", event.get("data_base64")), dict[str, Any]()
+        data, metadata = event.get("data"), dict[str, Any]()
+        is_bytes = "data_base64" in event
         if event["type"].startswith(INVOKE_PREFIX) and isinstance(data, dict) and "payload" in data:
-            data, metadata = data["payload"], data.get("metadata") or {}
+            data, metadata, is_bytes = (
+                data["payload"],
+                data.get("metadata") or {},
+                data.get("isBase64Encoded"),
+            )
+        if is_bytes:
+            raise RequestRejected(origins.BINARY_INPUT_ERROR)
         attributes = {key: value for key, value in event.items() if key not in DATA_FIELDS}
         origin = self._build_origin(name, {"correlationid": str(uuid.uuid4()), **attributes}, metadata)
         return self.orchestrator.start(origin["name"], {**origin, "input": json.dumps(data)})
@@ -153,7 +160,13 @@ class LocalRuns:
                 return InvocationOutcome(is_unreached=True)
             return InvocationOutcome.failure("Runtime.ExitError", "the function exited during the invocation")
         body = json.dumps(reply.body).encode()
-        return InvocationOutcome.of_response(reply.status, body, is_event=True, durable=execution.is_durable)
+        return InvocationOutcome.of_response(
+            reply.status,
+            body,
+            is_event=True,
+            durable=execution.is_durable,
+            has_own_status=reply.has_own_status,
+        )
 
     def invocation_timeout(self, execution: Execution) -> float:
         """See RunEnvironment. It limits only the wait for a lost invocation, and `invoke` notices those."""
@@ -199,8 +212,7 @@ class LocalRuns:
         self._report(
             execution, f"failed: {error['message']}" if error else f"returned {execution.result or 'null'}"
         )
-        if "parent" not in execution.origin:
-            self._on_result(_name_of(execution), reply)
+        self._on_result(_name_of(execution), reply)
 
     def on_expired(self, execution: Execution) -> None:
         """See RunEnvironment."""

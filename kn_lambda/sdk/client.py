@@ -35,7 +35,7 @@ from kn_lambda.sdk.errors import (
     Unavailable,
     translate_errors,
 )
-from kn_lambda.sdk.json_values import build_data_fields, encode_json
+from kn_lambda.sdk.json_values import build_data_fields, decode_body, encode_json, encode_payload
 
 _PRODUCTION: Final = "production"
 _WAIT_SECONDS: Final = 900.0
@@ -195,8 +195,10 @@ class Client:
 
     @translate_errors()
     def invoke(self, name: str, payload: Any = None, *, stage: str = _PRODUCTION) -> Any:
-        """Invoke a function with a JSON value, and return the handler's return value."""
-        response = self._request("POST", function_path(_qualify_name(name, stage)), payload, repeatable=False)
+        """Invoke a function with a JSON value or bytes, and return the handler's return value."""
+        content_type, content = encode_payload(payload)
+        path, headers = function_path(_qualify_name(name, stage)), {"Content-Type": content_type}
+        response = self._transport.request("POST", path, content, headers=headers, repeatable=False)
         try:
             reply = response.json()
         except RecursionError:
@@ -206,11 +208,11 @@ class Client:
             result = _to_plain(reply.get("result", {}))
             status = result.get("statusCode", response.status)
             raise InvocationFailed(
-                error["message"], status=status, code=error["code"], result=result.get("body")
+                error["message"], status=status, code=error["code"], result=decode_body(result)
             )
         if "run_id" in reply:
             raise Pending(reply["message"], id=reply["run_id"])
-        return _to_plain(reply["result"].get("body"))
+        return decode_body(_to_plain(reply["result"]))
 
     @translate_errors()
     def publish(

@@ -5,10 +5,12 @@ import datetime
 import json
 from collections.abc import Mapping
 from decimal import Decimal
-from typing import Any
+from typing import Any, Final
 from uuid import UUID
 
-from kn_lambda.sdk.errors import InvalidRequest
+from kn_lambda.sdk.errors import InvalidRequest, InvocationFailed
+
+_BINARY: Final = "application/octet-stream"
 
 
 def encode_json(value: Any) -> bytes:
@@ -23,8 +25,27 @@ def encode_json(value: Any) -> bytes:
 def build_data_fields(data: Any) -> dict[str, Any]:
     """Return the members of a structured event that hold its data."""
     if isinstance(data, bytes | bytearray):
-        return {"datacontenttype": "application/octet-stream", "data_base64": base64.b64encode(data).decode()}
+        return {"datacontenttype": _BINARY, "data_base64": base64.b64encode(data).decode()}
     return {"data": data}
+
+
+def encode_payload(payload: Any) -> tuple[str, bytes]:
+    """Return the content type and the body of an invocation. Raises InvalidRequest."""
+    if isinstance(payload, bytes | bytearray):
+        return _BINARY, bytes(payload)
+    return "application/json", encode_json(payload)
+
+
+def decode_body(result: Mapping[str, Any]) -> Any:
+    """Return the body of an invocation's result, which is bytes if it is binary. Raises InvocationFailed."""
+    body = result.get("body")
+    if result.get("isBase64Encoded") is not True or not isinstance(body, str):
+        return body
+    try:
+        return base64.b64decode("".join(body.split()), validate=True)
+    except ValueError:
+        message = "isBase64Encoded is true, but the body of the handler's result is not valid base64"
+        raise InvocationFailed(message, code="RUNTIME_ERROR", result=body) from None
 
 
 def _convert(value: object) -> object:

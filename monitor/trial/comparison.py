@@ -251,10 +251,11 @@ def _differences(left: Any, right: Any, path: FieldPath = ()) -> Iterator[tuple[
 
 
 def _is_close(left: Any, right: Any) -> bool:
+    """Only two floats may differ in their last digits. An integer is compared exactly."""
     kinds = {type(left), type(right)}
-    return (
-        float in kinds and kinds <= {int, float} and math.isclose(left, right, rel_tol=1e-12, abs_tol=1e-12)
-    )
+    if kinds == {float}:
+        return math.isclose(left, right, rel_tol=1e-12)
+    return kinds == {int, float} and left == right
 
 
 def _reordered(left: Any, right: Any, path: FieldPath = ()) -> Iterator[FieldPath]:

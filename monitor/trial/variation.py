@@ -104,7 +104,8 @@ def _word_predicate(seen: set[str]) -> Callable[[str], bool]:
 def is_clock_reading(old: Any, new: Any) -> bool:
     """Whether two values may be clock readings taken at nearly the same time."""
     if _is_number(old) and _is_number(new):
-        return abs(new - old) <= CLOCK_TOLERANCE_SECONDS * _epoch_unit(old)
+        unit = _epoch_unit(old)  # An integer may be too large to subtract from a float.
+        return unit > 0 and unit == _epoch_unit(new) and abs(new - old) <= CLOCK_TOLERANCE_SECONDS * unit
     seconds = _seconds_between(old, new) if isinstance(old, str) and isinstance(new, str) else None
     return seconds is not None and seconds <= CLOCK_TOLERANCE_SECONDS
 
@@ -116,7 +117,7 @@ def canonical_json(value: Any) -> str:
 
 def _epoch_unit(number: float) -> float:
     """Return the units per second if a number may be a current Unix timestamp, otherwise 0."""
-    return next((unit for unit in (1, 1e3, 1e6, 1e9) if 1.5e9 < number / unit < 3e9), 0)
+    return next((unit for unit in (1, 1e3, 1e6, 1e9) if 1.5e9 * unit < number < 3e9 * unit), 0)
 
 
 @functools.lru_cache(maxsize=16_384)  # Each round evaluates all attempts again.

@@ -2,9 +2,10 @@
 
 The control plane acts on the data of a command, which must therefore be strict JSON. It only passes on the
 data of a custom event, a start event or a response. Such data is parsed again if the strict parser rejects
-it, so that ordinary events cost nothing more.
+it, so that ordinary events cost nothing more. A custom event's data keeps its text, and so its digits.
 """
 
+from codecs import BOM_UTF8
 from typing import Any
 
 from automation.events.dense_json import is_dense, separate_data
@@ -20,18 +21,15 @@ from service.http.strict_json import InvalidJson, UnsupportedJson
 
 
 def parse_data(event_type: object, text: bytes) -> Any:
-    """Return an event's JSON data. That of a custom event may remain JsonText. Raises InvalidJson."""
-    if is_dense(text) and is_custom_type(event_type):
-        strict_json.check_syntax(text)
-        return JsonText(text)
+    """Return an event's JSON data. That of a custom event remains JsonText. Raises InvalidJson."""
+    if is_custom_type(event_type):
+        strict_json.check_syntax(text := text.removeprefix(BOM_UTF8))
+        return None if text.strip() == b"null" else JsonText(text)
     try:
         return strict_json.loads(text)
     except UnsupportedJson as error:
         if event_type == START_EVENT:
             return None
-        if is_custom_type(event_type):
-            strict_json.check_syntax(text)
-            return JsonText(text)
         if event_type not in (SUCCESS, *FAILURE_TYPES):
             raise
         try:
@@ -50,7 +48,7 @@ def parse_structured(body: bytes) -> Any:
             raise InvalidJson(str(error)) from None
         return {**strict_json.loads(envelope), "data": JsonText(data)}
     try:
-        return strict_json.loads(body)
+        document = strict_json.loads(body)
     except UnsupportedJson as error:
         try:
             members = read_members(body, rejects_duplicates=True)
@@ -62,3 +60,6 @@ def parse_structured(body: bytes) -> Any:
         if not (is_custom_type(event_type) or event_type in (START_EVENT, SUCCESS, *FAILURE_TYPES)):
             raise
         return {**attributes, "data": parse_data(event_type, data)}
+    if isinstance(document, dict) and document.get("data") and is_custom_type(document.get("type")):
+        document["data"] = read_members(body)["data"]
+    return document

@@ -20,6 +20,7 @@ from pathlib import Path
 
 import pytest
 
+from automation.events.broker_escapes import escape_structured
 from automation.source.language_versions import DEFAULTS
 from local.emulator.eventing.messages import decode
 from tests.runtimes import versions
@@ -100,7 +101,7 @@ def only(*languages):
 
 def deliver(function, message):
     """Forward a structured message to a function in binary mode, as Knative's Broker does."""
-    (event,) = decode({"content-type": message.content_type}, message.body)
+    (event,) = decode({"content-type": message.content_type}, escape_structured(message.body))
     sent = event.to_http()
     return function.request("POST", "/", sent.body, sent.headers)
 

@@ -17,6 +17,7 @@ from urllib.parse import parse_qs, unquote, urlsplit
 import pytest
 
 from automation.durable.run_steps import describe_steps
+from automation.events.field_readers import header_attributes
 from automation.events.json_text import to_json_text
 from automation.events.model import EventMeta, FunctionId, Invocation
 from automation.events.parser import parse
@@ -84,7 +85,7 @@ def forwarded_event(reply):
     """Parse a response as the control plane does when the Broker delivers it."""
     assert reply.status == 200, reply.body
     (event,) = decode(reply.headers, reply.body)
-    meta = event.attributes
+    meta = header_attributes(reply.headers)
     ids = {"correlation_id": meta["correlationid"], "traceparent": meta.get("traceparent")}
     return parse(meta, json.loads(event.data), **ids)
 

@@ -20,7 +20,7 @@ from automation.invocations.subscribers import Subscription
 from automation.outbox.sinks import CircuitBreaker, OutcomeSink
 from kn_lambda import Client, InvalidRequest, InvocationFailed
 from runtimes.python.wrapper.publishing import encode_event
-from runtimes.python.wrapper.replies import _wrap_result
+from runtimes.python.wrapper.replies import _as_response
 from runtimes.python.wrapper.results import to_json
 from service.http.event_data import parse_structured
 from tests.automation.fakes import RESPONSE_HEADERS, Broker
@@ -68,7 +68,8 @@ class Hops:
 
     async def report(self, result):
         """Deliver the JSON text of a return value as the Broker does, and return both callbacks."""
-        body = f'{{"contextId":"c","result":{_wrap_result(result)}}}'.encode()
+        wrapped = _as_response(result) or f'{{"statusCode":200,"body":{result}}}'
+        body = f'{{"contextId":"c","result":{wrapped}}}'.encode()
         self.world.functions.answer = FunctionResponse(status=200, headers=RESPONSE_HEADERS, body=body)
         for message in with_data(SUCCESS, body, source="network.notifi.tp1", subject="p1"):
             assert (await client_of(self.world, {}).post_event(message, "/")).status_code == 200

@@ -1,8 +1,8 @@
-"""How an invocation is judged when only the new code needs something that a replay test lacks."""
+"""How an invocation is judged by its numbers, and when the new code needs what a replay test lacks."""
 
 import pytest
 
-from monitor.trial.comparison import FAILS, FIXED, UNJUDGED, Attempt, Comparison, Outcome
+from monitor.trial.comparison import DIFFERS, FAILS, FIXED, SAME, UNJUDGED, Attempt, Comparison, Outcome
 
 SUCCESS, BUG = Outcome({"rate": 1}), Outcome(error="KeyError", message="KeyError: 'GBP'")
 NO_DATABASE = Outcome(error="ConnectionError", message="ConnectionError: refused", needs="a database")
@@ -25,3 +25,20 @@ def test_missing_dependency_excuses_only_previously_failing_invocations(old, new
     comparison = Comparison([bool(old.error)])
     comparison.add(0, Attempt(old, old, new))
     assert comparison.findings()[0][:2] == expected
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "kind"),
+    [
+        (1234567890123456789, 1.2345678901234568e18, DIFFERS),
+        pytest.param(10**400, 1e300, DIFFERS, id="beyond floats"),
+        (1.5e-13, 0.0, DIFFERS),
+        (1, True, DIFFERS),
+        (2, 2.0, SAME),
+        (0.3, 0.1 + 0.2, SAME),
+    ],
+)
+def test_only_floats_may_differ_in_their_last_digits(old, new, kind):
+    comparison = Comparison([False])
+    comparison.add(0, Attempt(*(Outcome({"amount": value}) for value in (old, old, new))))
+    assert comparison.findings()[0].kind == kind

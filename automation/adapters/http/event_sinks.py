@@ -4,10 +4,14 @@ import contextlib
 import threading
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final
 
 from automation.adapters.http.http_sinks import CALLBACK_TIMEOUT_SECONDS, HttpSink, SigningSink
+from automation.concurrency import large_payloads
 from automation.errors import DependencyUnavailable
+from automation.events.broker_escapes import escape_structured, may_need_escapes
+from automation.events.http_binding import is_structured
 from automation.invocations.invoker import MAX_CONCURRENT_PUBLISHES
 from automation.outbox.cloudevents import Message
 from automation.outbox.derived_events import OutboxConfig
@@ -31,15 +35,37 @@ _SLOW_FAILURE_SECONDS: Final = 2.0
 """A request that takes longer to fail shows an outage. A full queue rejects events at once."""
 
 
-class FailFastSink(HttpSink):
+class BrokerSink(HttpSink):
+    """Sends events to the consumer, or with `is_knative` to Knative's Broker."""
+
+    def __init__(self, url: str, seconds: float, connections: int = 4, *, is_knative: bool = False) -> None:
+        super().__init__(url, seconds, connections)
+        self._is_knative = is_knative
+
+    def send(self, message: Message) -> None:
+        if self._needs_escapes(message):
+            message = replace(message, body=escape_structured(message.body))
+        super().send(message)
+
+    async def send_async(self, message: Message) -> None:
+        if self._needs_escapes(message):
+            body = await large_payloads.run(len(message.body), escape_structured, message.body)
+            message = replace(message, body=body)
+        await super().send_async(message)
+
+    def _needs_escapes(self, message: Message) -> bool:
+        return self._is_knative and is_structured(message.content_type) and may_need_escapes(message.body)
+
+
+class FailFastSink(BrokerSink):
     """An AsyncEventSink for senders that wait for the result. `send` is thread-safe.
 
     During an outage, one request at a time tries the sink, and the others fail immediately. Otherwise each
     would wait for its own timeout, after waiting for a thread behind the timeouts of others.
     """
 
-    def __init__(self, url: str, seconds: float, connections: int) -> None:
-        super().__init__(url, seconds, connections)
+    def __init__(self, url: str, seconds: float, connections: int, *, is_knative: bool = False) -> None:
+        super().__init__(url, seconds, connections, is_knative=is_knative)
         self._outage = ""
         """The error of the latest request, if it was slow to fail."""
         self._probe = threading.Lock()
@@ -72,7 +98,10 @@ class FailFastSink(HttpSink):
 def create_trigger_sink(settings: AutomationSettings) -> FailFastSink:
     """Return a Broker sink for events that invoke functions."""
     return FailFastSink(
-        settings.delivery.broker_uri, BROKER_TIMEOUT_SECONDS, connections=MAX_CONCURRENT_PUBLISHES
+        settings.delivery.broker_uri,
+        BROKER_TIMEOUT_SECONDS,
+        connections=MAX_CONCURRENT_PUBLISHES,
+        is_knative=not settings.delivery.over_amqp,
     )
 
 
@@ -88,9 +117,10 @@ def create_outbox(settings: AutomationSettings) -> Outbox:
 
 def create_sinks(settings: AutomationSettings) -> Sinks:
     """Create the event sinks from the settings."""
-    broker = GuardedSink(
-        HttpSink(settings.delivery.sink_uri, BROKER_TIMEOUT_SECONDS), CircuitBreaker(BROKER_POLICY)
-    )
+    delivery = settings.delivery
+    is_knative = delivery.sink_uri == delivery.broker_uri and not delivery.over_amqp
+    sink = BrokerSink(delivery.sink_uri, BROKER_TIMEOUT_SECONDS, is_knative=is_knative)
+    broker = GuardedSink(sink, CircuitBreaker(BROKER_POLICY))
     return Sinks(broker, scheduler_sink(settings))
 
 

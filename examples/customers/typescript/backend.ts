@@ -12,7 +12,7 @@ type Schemas = components['schemas'];
 const PARSER = `
 export function handler(event: { transfers: string[] }) {
   console.log('parsing a block');
-  return { total: event.transfers.reduce((sum, wei) => sum + BigInt(wei), 0n) };
+  return { total: String(event.transfers.reduce((sum, wei) => sum + BigInt(wei), 0n)) }; // JSON.parse would round a number
 }`;
 const BLOCK_ID = 'block-17';
 const FUNCTION = '/functions/{third_party_id}/{parser_id}';

@@ -1,5 +1,7 @@
 """The built-in dead letter store: a JSON file for each undeliverable event."""
 
+import base64
+import contextlib
 import datetime
 import itertools
 import json
@@ -7,6 +9,9 @@ import os
 from pathlib import Path
 from typing import Any
 
+from automation.events.field_readers import header_attributes
+from automation.events.http_binding import is_json
+from automation.events.json_text import JsonText, encode
 from local.emulator.eventing.messages import Message
 
 _MAX_FILES = 10_000
@@ -25,12 +30,9 @@ class DeadLetters:
         """Store an event. Raises OSError."""
         now = datetime.datetime.now(datetime.UTC)
         name = f"{now:%Y%m%dT%H%M%S.%f}-{next(self._numbers):06d}.json"
-        document = {"received": now.isoformat().replace("+00:00", "Z"), "event": event.to_document()}
+        document = {"received": now.isoformat().replace("+00:00", "Z"), "event": _encode_event(event)}
         staging = self._folder / f".{name}"
-        text = json.dumps(
-            document, ensure_ascii=False, separators=(",", ":")
-        )  # A replay must fit the ingress.
-        staging.write_bytes(text.encode(errors="backslashreplace"))
+        staging.write_bytes(encode(document))
         staging.replace(self._folder / name)
         for surplus in self._names()[:-_MAX_FILES]:
             (self._folder / surplus).unlink(missing_ok=True)
@@ -41,3 +43,16 @@ class DeadLetters:
 
     def _names(self) -> list[str]:
         return sorted(name for name in os.listdir(self._folder) if name.endswith(".json") and name[0] != ".")
+
+
+def _encode_event(event: Message) -> JsonText:
+    """Return an event as a dead-letter sink reads it, in the JSON event format."""
+    headers = {name: text.encode().decode("latin-1") for name, text in event.to_http().headers.items()}
+    attributes = {**event.attributes, **header_attributes(headers)}
+    if event.data is None:
+        return encode(attributes)
+    if is_json(attributes.get("datacontenttype", "application/json")):
+        with contextlib.suppress(ValueError, RecursionError):
+            json.loads(event.data.decode())
+            return encode({**attributes, "data": JsonText(event.data)})
+    return encode({**attributes, "data_base64": base64.b64encode(event.data).decode()})

@@ -1,7 +1,7 @@
 """Events inside a broker, and their conversion from and to HTTP.
 
-The `cloudevents` package validates attributes and writes binary mode. It is not used for parsing, because it
-would change what a broker must forward unchanged: it parses data and truncates times to microseconds.
+The `cloudevents` package only validates attributes, because it would change what a broker must forward
+unchanged. As in Knative, attributes are copied to and from headers without percent-encoding.
 """
 
 import base64
@@ -13,14 +13,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 from unicodedata import category
-from urllib.parse import unquote
 
 from cloudevents.core.bindings import http
 from cloudevents.core.exceptions import CloudEventValidationError
-from cloudevents.core.formats.json import JSONFormat
 from cloudevents.core.v1.event import CloudEvent
 
-from automation.events.http_binding import BATCH, PREFIX, STRUCTURED, is_structured, media_type
+from automation.events.http_binding import BATCH, PREFIX, STRUCTURED, is_json, is_structured, media_type
+from automation.events.json_members import read_items, read_members
 from local.emulator.objects import Json
 
 TTL = "knativebrokerttl"
@@ -35,13 +34,6 @@ class InvalidEventError(ValueError):
     """The message is not a valid CloudEvent. The error names the missing or invalid field."""
 
 
-class _VerbatimEvent(CloudEvent):
-    """An event with exactly the attributes that it arrived with. The base class fills in missing ones."""
-
-    def __init__(self, attributes: Json, data: Any = None) -> None:
-        self._attributes, self._data = attributes, data
-
-
 @dataclass(frozen=True)
 class Message:
     """An event, its remaining hops, and the forwarded HTTP headers with lowercase names."""
@@ -54,19 +46,12 @@ class Message:
 
     def to_http(self) -> http.HTTPMessage:
         """Return the event in binary mode."""
-        return http.to_binary(
-            _VerbatimEvent({"specversion": "1.0", **self.attributes}, self.data), JSONFormat()
-        )
-
-    def to_document(self) -> Json:
-        """Return the event in the JSON event format. Non-JSON data is encoded as base64."""
-        document = {"specversion": "1.0", **self.attributes}
-        if self.data is None:
-            return document
-        if _is_json(self.attributes):
-            with contextlib.suppress(ValueError):
-                return document | {"data": json.loads(self.data)}
-        return document | {"data_base64": base64.b64encode(self.data).decode()}
+        attributes = {"specversion": "1.0", **self.attributes}
+        headers = {
+            "content-type" if name == "datacontenttype" else PREFIX + name: value.strip(" ")
+            for name, value in attributes.items()
+        }
+        return http.HTTPMessage(headers, self.data or b"")
 
     def to_entry(self) -> Json:
         """Return the message as an entry of the journal."""
@@ -101,10 +86,11 @@ def decode(headers: Mapping[str, str], body: bytes) -> list[Message]:
     try:
         if mode not in (STRUCTURED, BATCH):
             return [_to_message(_binary(headers), body or None, headers)]
-        documents = json.loads(body) if mode == BATCH else [json.loads(body)]
-        if not isinstance(documents, list) or len(documents) > _MAX_BATCH:
+        parsed = json.loads(body)
+        if mode == BATCH and (not isinstance(parsed, list) or len(parsed) > _MAX_BATCH):
             raise ValueError(f"a batch must be an array of at most {_MAX_BATCH} events")
-        return [_to_message(*_structured(document), headers) for document in documents]
+        documents = zip(parsed, read_items(body), strict=True) if mode == BATCH else [(parsed, body)]
+        return [_to_message(*_structured(*document), headers) for document in documents]
     except CloudEventValidationError as error:
         problems = "; ".join(str(reasons[0]) for reasons in error.errors.values())
         raise InvalidEventError(f"invalid CloudEvent: {problems}") from None
@@ -113,11 +99,9 @@ def decode(headers: Mapping[str, str], body: bytes) -> list[Message]:
 
 
 def _binary(headers: Mapping[str, str]) -> dict[str, str]:
-    """Return the attributes of binary mode. The HTTP binding allows their values in quotes."""
+    """Return the attributes of binary mode."""
     attributes = {
-        name.removeprefix(PREFIX): _attribute_string(
-            name.removeprefix(PREFIX), unquote(value.strip().strip('"'))
-        )
+        name.removeprefix(PREFIX): _attribute_string(name.removeprefix(PREFIX), value.strip())
         for name, value in headers.items()
         if name.startswith(PREFIX)
     }
@@ -126,8 +110,8 @@ def _binary(headers: Mapping[str, str]) -> dict[str, str]:
     return attributes
 
 
-def _structured(document: Any) -> tuple[dict[str, str], bytes | None]:
-    """Return the attributes and the data of a JSON document."""
+def _structured(document: Any, text: bytes) -> tuple[dict[str, str], bytes | None]:
+    """Return the attributes and the data of a JSON document. The data keeps its text."""
     if not isinstance(document, dict):
         raise ValueError("a structured event must be a JSON object")
     data, encoded = document.pop("data", None), document.pop("data_base64", None)
@@ -138,15 +122,14 @@ def _structured(document: Any) -> tuple[dict[str, str], bytes | None]:
         return attributes, None if encoded is None else base64.b64decode(encoded, validate=True)
     if encoded is not None:
         raise ValueError("an event cannot have both data and data_base64")
-    if isinstance(data, str) and not _is_json(attributes):
+    if isinstance(data, str) and not is_json(attributes.get("datacontenttype", "application/json")):
         return attributes, data.encode(errors="surrogatepass")
-    text = json.dumps(data, ensure_ascii=False, separators=(",", ":"))
-    return attributes, text.encode(errors="backslashreplace")
+    return attributes, bytes(read_members(text)["data"])
 
 
 def _to_message(raw_attributes: dict[str, str], data: bytes | None, headers: Mapping[str, str]) -> Message:
     """Return the message of a valid event, whose hop count is reduced by one."""
-    _VerbatimEvent._validate_attribute(
+    CloudEvent._validate_attribute(
         raw_attributes | ({"time": _minute(raw_attributes["time"])} if "time" in raw_attributes else {})
     )
     attributes = {name: value for name, value in raw_attributes.items() if name != "specversion"}
@@ -180,7 +163,3 @@ def _attribute_string(name: str, value: Any) -> str:
     if isinstance(value, int):
         return json.dumps(value)
     raise ValueError(f"{name} must be an integer, a boolean, or a UTF-8 string without control characters")
-
-
-def _is_json(attributes: Mapping[str, str]) -> bool:
-    return media_type(attributes.get("datacontenttype", "application/json")).endswith(("/json", "+json"))

@@ -251,7 +251,7 @@ function parseJson(body) {
   try {
     return parse(text);
   } catch (error) {
-    throw new InvalidEvent(`${error instanceof SyntaxError ? 'the body is not JSON' : 'cannot decode the body'}: ${error.message}`);
+    throw new InvalidEvent(`the body is not JSON: ${error.message}`);
   }
 }
 

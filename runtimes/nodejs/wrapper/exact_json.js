@@ -1,14 +1,18 @@
 'use strict';
 // JSON whose integers keep their digits: one that a number cannot hold is a BigInt, and a BigInt is written as an integer.
 
+const { randomUUID } = require('node:crypto');
+
 const { parse: nativeParse, stringify: nativeStringify } = JSON;
 const INTEGER = /^-?\d+$/;
+const MARK = randomUUID();
+const MARKED_INTEGER = new RegExp(`"${MARK}(-?\\d+)"`, 'g');
 
 /** Like JSON.parse. A reviver is several times slower, so only a document with a large number gets one. */
 function parse(text, reviver) {
   const value = nativeParse(text);
   if (!hasLargeNumber(value)) return reviver ? nativeParse(text, reviver) : value;
-  requireSourceText();
+  if (!JSON.rawJSON) require('node:v8').setFlagsFromString('--harmony-json-parse-with-source'); // Node.js 20, on the local platform
   return nativeParse(text, function keepDigits(key, item, context) {
     const exact = typeof item === 'number' && !Number.isSafeInteger(item) && INTEGER.test(context.source) ? BigInt(context.source) : item;
     return typeof reviver === 'function' ? reviver.call(this, key, exact, context) : exact;
@@ -44,27 +48,24 @@ function stringify(value, replacer, space) {
   } catch (error) {
     if (!/serialize a BigInt/.test(error?.message) || Array.isArray(replacer)) throw error;
   }
-  return nativeStringify(value, function writeDigits(key, item) {
-    return toRawInteger(typeof replacer === 'function' ? replacer.call(this, key, item) : item);
-  }, space);
+  return stringifyWithIntegers(value, typeof replacer === 'function' ? replacer : (key, item) => item, space);
 }
 
 /** Write an event's data as it was sent, even if the function has defined its own format for BigInts. */
 function stringifyAsSent(data) {
   if (!BigInt.prototype.toJSON) return stringify(data);
-  return nativeStringify(data, function writeDigits(key) {
-    return toRawInteger(this[key]);
+  return stringifyWithIntegers(data, function skipToJson(key) {
+    return this[key];
   });
 }
 
-function toRawInteger(item) {
-  if (typeof item !== 'bigint') return item;
-  requireSourceText();
-  return JSON.rawJSON(String(item));
-}
-
-function requireSourceText() {
-  if (!JSON.rawJSON) throw new RangeError(`large integers require Node.js 22 or later, but this is ${process.version}`);
+/** Each BigInt is first a string that no sender can guess. JSON.rawJSON corrupts non-Latin text in some versions. */
+function stringifyWithIntegers(value, replacer, space) {
+  const json = nativeStringify(value, function markInteger(key, original) {
+    const item = replacer.call(this, key, original);
+    return typeof item === 'bigint' ? `${MARK}${item}` : item;
+  }, space);
+  return json.replace(MARKED_INTEGER, '$1');
 }
 
 module.exports = { parse, stringify, stringifyAsSent };

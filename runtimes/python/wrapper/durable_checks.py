@@ -6,6 +6,7 @@ checkpoints are discarded. Code outside of steps runs, as in every invocation.
 
 import dataclasses
 import functools
+import json
 import os
 import sys
 from collections.abc import Mapping
@@ -16,9 +17,11 @@ from types import SimpleNamespace
 from typing import Any
 
 from . import own_loggers
+from .call_failures import ResultNotJson
 from .context import Context
 from .durable_calls import InvocationReporter
 from .handlers import Handler
+from .results import to_json
 from .secret_values import redact_secrets
 
 CHECKS = "DurableExecutionChecks"
@@ -54,7 +57,7 @@ class DurableHandler(Handler):
     def _run(self, data: Any, context: Context) -> Any:
         reporter, output = InvocationReporter(os.environ["AWS_ENDPOINT_URL_LAMBDA"], data), None
         try:
-            output = _redact_error(super().__call__(data, context))
+            output = _redact_error(_reject_non_finite(super().__call__(data, context)))
         finally:
             reporter.end(output if isinstance(output, dict) else None)
         return output
@@ -76,6 +79,17 @@ def _redact_step_errors() -> None:
         return dataclasses.replace(error, message=error.message and redact_secrets(error.message))
 
     error_class.from_exception = staticmethod(convert_and_redact)
+
+
+def _reject_non_finite(output: Any) -> Any:
+    """Fail a run whose result has NaN or infinity, which the SDK writes although JSON has neither."""
+    text = output.get("Result") if isinstance(output, dict) else None
+    try:
+        if isinstance(text, str) and ("NaN" in text or "Infinity" in text):
+            to_json(json.loads(text))
+    except ResultNotJson as error:
+        return {"Status": "FAILED", "Error": {"ErrorType": "ValueError", "ErrorMessage": str(error)}}
+    return output
 
 
 def _redact_error(output: Any) -> Any:

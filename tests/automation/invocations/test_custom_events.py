@@ -203,7 +203,9 @@ def parse_via_wrapper(headers, body):
 @cases(
     *[named(body) for body in (b'{"order": 17}', json.dumps(FORGED).encode(), b"", b"null")],
     named("grün".encode(), "text/plain"),
-    named(b"\x00\xff", "image/png"),
+    named("grün €".encode("cp1252"), "text/plain; charset=iso-8859-1"),
+    named("cafe".encode("utf-16-le"), "text/plain; charset=utf-16le"),
+    *[named(body, kind) for body in (b"", b"\xff") for kind in ("text/plain", "image/png")],
     named(b'{"a": 1}', "application/vnd.shop+json; charset=utf-8"),
     structured(data={"order": "grün"}),
     structured(data=[1, 2]),
@@ -228,7 +230,6 @@ def test_direct_and_wrapped_events_start_same_run(headers, body):
     (named(subject=""), "does not identify a function"),
     *[(named(invocation=text), "not a JSON object") for text in ("[]", "{")],
     (named(b"{"), "cannot read the event data"),
-    (named(b"\xff", "text/plain"), "cannot read the event data"),
     (structured(data_base64="?"), "cannot read the event data"),
 )
 def test_rejects_event_without_function_or_data(message, why):
