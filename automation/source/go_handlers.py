@@ -24,7 +24,7 @@ _DECLARATION: Final = re.compile(
 
 def list_functions(code: Code, entry: str) -> list[tuple[str, str]]:
     """Return the file and the name of each function in a file's package that the wrapper could call."""
-    files, is_main = {}, False
+    files, is_main = dict[str, str](), False
     for path, content in code.scan(go_package_files(code, entry)):
         text = content.decode("utf-8-sig", "replace")
         if _DECLARATION.search(text) and is_built(text):

@@ -329,9 +329,9 @@ def list_event_functions(modules: Modules, module: Module) -> dict[str, bool]:
             found[name] = owner is not module or (isinstance(value, Import) and value.name == name)
     # `lambda_handler = handler` is one function. The name that counts in any file remains.
     for name in list(found):
-        value = module.bindings.get(name, [None])[-1]
-        if isinstance(value, ast.Name) and value.id != name and found.keys() >= {name, value.id}:
-            del found[value.id if name.endswith("handler") else name]
+        alias = module.bindings.get(name, [None])[-1]
+        if isinstance(alias, ast.Name) and alias.id != name and found.keys() >= {name, alias.id}:
+            del found[alias.id if name.endswith("handler") else name]
     return found
 
 

@@ -95,6 +95,11 @@ COMMON |= {"pyproject.toml": '[project]\nname = "shop"\ndependencies = ["six"]'}
 
 @cases(
     member=(MS, LOCKED, "package.json package-lock.json apps/orders/package.json"),
+    bun_member=(
+        MS,
+        npm(workspaces=["apps/*"]) | {"bun.lock": "{}"},
+        "package.json bun.lock apps/orders/package.json",
+    ),
     member_without_packages=(npm(), LOCKED, ""),
     member_with_its_own_lock=(tree(MS, "yarn.lock"), LOCKED, ""),
     no_member=(MS, npm(workspaces=["*"]), ""),
