@@ -98,7 +98,8 @@ def _check_senders(variables: Mapping[str, str]) -> Iterator[Finding]:
     if open_paths := [path for path in EVENT_PATHS[1:] if not has_keys or path not in signed_paths]:
         yield _note(
             f"clients that send events to {', '.join(open_paths)} without credentials will get 401",
-            "give each a signature key, or a token: kn-lambda token create NAME --permissions deploy",
+            "give each a signature key, or a token: "
+            "kn-lambda token create NAME --tenant TENANT --permissions deploy",
         )
     for source in variables.get("FUNCTION_SHARED_SOURCES", "").split(","):
         if source.startswith(_FUNCTION_SOURCE_PREFIX):

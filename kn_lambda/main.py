@@ -62,7 +62,7 @@ def _dispatch(argv: list[str]) -> int:
         return env(arguments)
     from kn_lambda.terminal.flags import build_parser
     from kn_lambda.terminal.hints import program_name, remember_invocation
-    from kn_lambda.terminal.ignored_input import find_empty_arguments, find_repeated_flags
+    from kn_lambda.terminal.ignored_input import find_empty_arguments, reject_unclear_target
     from kn_lambda.terminal.output import Output
 
     # The arguments of another program are neither parsed nor checked.
@@ -75,7 +75,8 @@ def _dispatch(argv: list[str]) -> int:
             parser.error("put -- and then a command after the flags, such as: -- npm test")
         args.program = remainder
     remember_invocation(args)
-    for warning in (*find_empty_arguments(command, arguments), *find_repeated_flags(command, arguments)):
+    reject_unclear_target(command, arguments, args)
+    for warning in find_empty_arguments(command, arguments):
         Output(colour=args.color).warn(warning)
     if not {"name", "names", "build", "all"}.isdisjoint(vars(args)):
         from kn_lambda.project.function_names import fill_default_name, reject_other_tenant

@@ -1,5 +1,6 @@
 """The environment variables that select what a command acts on, and the mistakes in their names."""
 
+import re
 from collections.abc import Mapping
 from difflib import get_close_matches
 from typing import Final
@@ -18,6 +19,8 @@ SYNONYMS: Final = {
 }
 """What the API and other tools call these settings."""
 _TYPO_RATIO: Final = 0.75
+_MISSPELLED_PREFIX: Final = re.compile(r"KN(?:ATIVE)?_?(?:LAMBDA_?|(?=(?:TENANT|STAGE|CONTEXT|ENV)$))(\w+)")
+"""Other names without LAMBDA, such as KN_TOKEN, may belong to another program."""
 
 
 def reject_misnamed_variables(env: Mapping[str, str]) -> None:
@@ -35,8 +38,21 @@ def reject_misnamed_variables(env: Mapping[str, str]) -> None:
             meant = "".join(get_close_matches(name.upper(), NAMES, 1, _TYPO_RATIO))
             is_harmless = not meant or bool(values.get(meant))
         if not is_harmless:
-            raise CommandError(
-                f"unknown variable {PREFIX}{name}; did you mean {PREFIX}{meant}?",
-                Exit.USAGE_ERROR,
-                "rename or unset the variable",
-            )
+            raise _misnamed_error(PREFIX + name, meant)
+    for name in sorted(env):
+        if (
+            env[name]
+            and not name.startswith(PREFIX)
+            and (match := _MISSPELLED_PREFIX.fullmatch(name.upper()))
+        ):
+            meant = SYNONYMS.get(match[1], match[1])
+            if meant in NAMES and meant not in values:
+                raise _misnamed_error(name, meant)
+
+
+def _misnamed_error(name: str, meant: str) -> CommandError:
+    return CommandError(
+        f"unknown variable {name}; did you mean {PREFIX}{meant}?",
+        Exit.USAGE_ERROR,
+        "rename or unset the variable",
+    )

@@ -1,4 +1,4 @@
-"""Names the tenant and the stage that a command changes, and questions a target that looks like a mistake.
+"""Names the tenant and the stage that a command changes, and rejects a target that looks like a mistake.
 
 `connect_service` does this for every command that accepts `--dry-run`, so a new command needs no call of its
 own. Only a command that finds its target in a file or in data calls `announce_targets` itself.
@@ -17,7 +17,7 @@ from components import stages
 from kn_lambda.api.client import Service
 from kn_lambda.api.responses import NO_SERVER_ERRORS
 from kn_lambda.config.settings import Settings, parse_stage
-from kn_lambda.errors import CommandError
+from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import require_tenant
 from kn_lambda.similar_names import find_similar, resembles_production
 from kn_lambda.terminal.function_labels import describe_target, remember_tenant
@@ -50,25 +50,29 @@ def announce_arguments(service: Service, args: Namespace) -> None:
 def announce_targets(service: Service, args: Namespace, names: Iterable[str]) -> None:
     """Print the tenant and the stage of tenant IDs or full function names, each once.
 
-    A doubtful target needs a confirmation on a terminal, and gets a warning elsewhere. Raises CommandError if
-    the user declines. `args.has_doubtful_target` then tells the command not to suggest further steps there.
+    Raises CommandError if a target contradicts the selection, or looks like a mistake and is not confirmed.
     """
     output = _create_output(args)
     for tenant_id, name in {name.partition("/")[0]: name for name in names}.items():
         remember_tenant(tenant_id)
         output.info(sanitize(f"target: {describe_target(tenant_id)}{_describe_context(service.settings)}"))
-        doubts = list(_find_contradictions(service.settings, tenant_id))
+        if contradiction := next(_find_contradictions(service.settings, tenant_id), ""):
+            raise CommandError(sanitize(contradiction), Exit.USAGE_ERROR)
+        doubts: list[str] = []
         # A deployed function proves that its stage exists, which saves listing the stages.
         if args.command in _CREATING_COMMANDS and not ("/" in name and service.has_revision(name)):
-            doubts += _check_existence(service, args, tenant_id)
+            doubts += check_new_target(service, tenant_id, output, is_plan=args.plan)
         if args.command == "secret import":
-            doubts += _check_file_name(service, args, tenant_id)
-        for doubt in doubts:
-            output.warn(doubt)
-            args.has_doubtful_target = True
-        if doubts and not args.plan and can_prompt(args, output):
-            question = sanitize(f"continue with {describe_target(tenant_id)}")
-            confirm(question, Namespace(**{"yes": False, **vars(args)}), output)
+            doubts += _check_file_name(service, output, Path(args.file), tenant_id)
+        # Temporary stages are often named after branches, and a mistaken one ends by itself.
+        if doubts and not args.confirm_target and not vars(args).get("ttl"):
+            problem = sanitize("\n".join(doubts))
+            if args.plan or vars(args).get("yes") or not can_prompt(args, output):
+                raise CommandError(
+                    f"{problem}\n  if that is intended, add --confirm-target", Exit.USAGE_ERROR
+                )
+            question = f"{problem}\ncontinue with {sanitize(describe_target(tenant_id))}"
+            confirm(question, Namespace(**{**vars(args), "yes": False}), output)
 
 
 def _create_output(args: Namespace) -> Output:
@@ -83,7 +87,7 @@ def _describe_context(settings: Settings) -> str:
 
 def _find_targets(service: Service, args: Namespace) -> Iterator[str]:
     """Yield a tenant ID or a full function name for each object in the arguments. Raises CommandError."""
-    values = vars(args)
+    values, output = vars(args), _create_output(args)
     build = values.get("build", "")
     if values.get("shared") or values.get("release"):
         yield require_tenant(service.settings)
@@ -93,12 +97,12 @@ def _find_targets(service: Service, args: Namespace) -> Iterator[str]:
     elif names := values.get("names"):
         yield from map(service.qualify_name, names)
     elif build.startswith("build-") and "/" not in build:
-        yield from _tenants_of([_look_up(service, args, f"/builds/{quote(build, safe='')}")])
+        yield from _tenants_of([_look_up(service, output, f"/builds/{quote(build, safe='')}")])
     elif run := values.get("run"):
-        yield from _tenants_of([_look_up(service, args, f"/runs/{quote(run, safe='')}")])
+        yield from _tenants_of([_look_up(service, output, f"/runs/{quote(run, safe='')}")])
     elif plan_id := values.get("pending_plan"):
         prefix = f"plan-{plan_id.removeprefix('plan-')}"
-        plans: Iterable[PendingPlanJson] = _look_up(service, args, "/plans").get("plans", ())
+        plans: Iterable[PendingPlanJson] = _look_up(service, output, "/plans").get("plans", ())
         matches = [plan for plan in plans if plan["plan_id"].startswith(prefix)]
         yield from _tenants_of(matches if len(matches) == 1 else ())
     elif name := values.get("name") or build or values.get("all"):
@@ -116,15 +120,18 @@ def _find_contradictions(settings: Settings, tenant_id: str) -> Iterator[str]:
     if stage != settings.stage and (is_flag or not stage):
         yield (
             f"the stage {settings.stage or stages.PRODUCTION} is selected, but this command acts on "
-            f"{stage or stages.PRODUCTION}"
+            f"{stage or stages.PRODUCTION}; if that is intended, pass --stage {stage or stages.PRODUCTION}"
         )
     if settings.tenant_flag and tenant != stages.owner_of(settings.tenant_flag):
-        yield f"--tenant is {settings.tenant_flag}, but this command acts on the tenant {tenant}"
+        yield (
+            f"--tenant is {settings.tenant_flag}, but this command acts on the tenant {tenant}; if that is "
+            "intended, remove the flag"
+        )
 
 
-def _check_file_name(service: Service, args: Namespace, tenant_id: str) -> Iterator[str]:
-    """Yield a warning if a file for another stage goes to production, or the reverse."""
-    path, stage = Path(args.file), stages.stage_of(tenant_id)
+def _check_file_name(service: Service, output: Output, path: Path, tenant_id: str) -> Iterator[str]:
+    """Yield a doubt if a file for another stage goes to production, or the reverse."""
+    stage = stages.stage_of(tenant_id)
     words = re.findall(r"[a-z0-9]+", (path.parent.name if path.name == ".env" else path.name).lower())
 
     def find_in_name(names: Iterable[str]) -> str:
@@ -135,60 +142,56 @@ def _check_file_name(service: Service, args: Namespace, tenant_id: str) -> Itera
     if stage:
         other = find_in_name(_PRODUCTION_WORDS)
     else:
-        listed = _look_up(service, args, "/stages", third_party_id=tenant_id).get("stages", ())
+        listed = _look_up(service, output, "/stages", third_party_id=tenant_id).get("stages", ())
         other = find_in_name([*(entry["stage"] for entry in listed), *_NON_PRODUCTION_WORDS])
     if other:
-        yield f"{args.file} has `{other}` in its name, but this command acts on {stage or stages.PRODUCTION}"
+        yield f"{path} has `{other}` in its name, but this command acts on {stage or stages.PRODUCTION}"
 
 
-def _check_existence(service: Service, args: Namespace, tenant_id: str) -> list[str]:
-    """Announce a new tenant or stage. Return a warning for each name that resembles another one."""
-    listed = _look_up(service, args, "/stages", third_party_id=tenant_id).get("stages")
+def check_new_target(service: Service, tenant_id: str, output: Output, *, is_plan: bool) -> list[str]:
+    """Announce a new tenant or stage. Return a doubt for each name that resembles another one."""
+    listed = _look_up(service, output, "/stages", third_party_id=tenant_id).get("stages")
     if listed is None:
         return []
-    existing = next((entry for entry in listed if entry["third_party_id"] == tenant_id), None)
-    # A stage that has only secrets may be the result of the same mistake in an earlier command.
-    if existing and existing["functions"]:
+    if any(entry["third_party_id"] == tenant_id for entry in listed):
         return []
-    visible = _look_up(service, args, "/stages").get("stages")
+    visible = _look_up(service, output, "/stages").get("stages")
     if visible is None:
         return []
     tenant, stage = stages.split_tenant(tenant_id)
     # A token that is restricted to stages does not see the rest of its tenant.
     is_new_tenant = all(entry["tenant"] != tenant for entry in visible) and bool(visible or not stage)
-    if not existing and (stage or is_new_tenant):  # To its users, a tenant always has production.
+    if stage or is_new_tenant:  # To its users, a tenant always has production.
         parts = [f"tenant {tenant}"] if is_new_tenant else []
         parts += [f"stage {stage}"] if stage else []
-        verb = "would create" if args.plan else "creates"
-        _create_output(args).info(f"this command {verb} the new {' and the new '.join(parts)}")
+        verb = "would create" if is_plan else "creates"
+        output.info(f"this command {verb} the new {' and the new '.join(parts)}")
     deployed = [entry for entry in visible if entry["functions"]]
-    return list(_find_resemblances(tenant, stage, deployed, "has no functions" if existing else "is new"))
+    return list(_find_resemblances(tenant, stage, deployed))
 
 
-def _find_resemblances(
-    tenant: str, stage: str, deployed: list[Mapping[str, Any]], state: str
-) -> Iterator[str]:
-    """Yield a warning if the tenant or the stage resembles one that has functions."""
+def _find_resemblances(tenant: str, stage: str, deployed: list[Mapping[str, Any]]) -> Iterator[str]:
+    """Yield a doubt if the tenant or the stage resembles one that has functions."""
     own_stages = [entry["stage"] for entry in deployed if entry["tenant"] == tenant]
     if not own_stages and tenant in (stages.PRODUCTION, *(entry["stage"] for entry in deployed)):
-        yield f"the tenant {tenant} {state}; did you mean --stage {tenant}?"
+        yield f"the tenant {tenant} is new; did you mean --stage {tenant}?"
     elif not own_stages and (similar := find_similar(tenant, (entry["tenant"] for entry in deployed))):
-        yield f"the tenant {tenant} {state}; did you mean {similar}?"
+        yield f"the tenant {tenant} is new; did you mean {similar}?"
     if stage and resembles_production(stage):
         yield (
-            f"the stage {stage} {state}, and is separate from {stages.PRODUCTION}; "
+            f"the stage {stage} is new, and is separate from {stages.PRODUCTION}; "
             f"did you mean --stage {stages.PRODUCTION}?"
         )
     elif stage and (similar := find_similar(stage, own_stages)):
-        yield f"the stage {stage} {state}; did you mean --stage {similar}?"
+        yield f"the stage {stage} is new; did you mean --stage {similar}?"
 
 
-def _look_up(service: Service, args: Namespace, path: str, **query: str) -> Mapping[str, Any]:
+def _look_up(service: Service, output: Output, path: str, **query: str) -> Mapping[str, Any]:
     """Return the object at a path, or nothing. A failure neither stops nor delays the command."""
     try:
         response = service.request("GET", path, query=query, accept=_NO_ACCESS_STATUSES, repeatable=False)
         return {} if response.status in _NO_ACCESS_STATUSES else response.json()
     except CommandError as error:
         if not isinstance(error.__cause__, NO_SERVER_ERRORS):  # The command is about to report that.
-            _create_output(args).warn(f"cannot check the tenant and the stage: {error.message}")
+            output.warn(f"cannot check the tenant and the stage: {error.message}")
         return {}

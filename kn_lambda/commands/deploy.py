@@ -161,10 +161,12 @@ def build_event_data(args: Namespace, service: Service, output: Output) -> tuple
         short_name = args.name if is_qualified else f"{metadata['namespace']}/{args.name}"
     name = service.qualify_name(_apply_tenant_flag(args, short_name))
     declared, tenant_id = metadata.get("namespace"), name.partition("/")[0]
-    if declared and not args.third_party and stages.owner_of(str(declared)) != stages.owner_of(tenant_id):
-        output.warn(
-            f"function.yaml names the tenant {declared}, but --name deploys to {name}; to use that tenant, "
-            f"write --name {declared}/{name.partition('/')[2]}"
+    is_explicit = args.third_party or "/" in short_name
+    if declared and not is_explicit and stages.owner_of(str(declared)) != stages.owner_of(tenant_id):
+        raise CommandError(
+            f"function.yaml names the tenant {declared}, but the selected tenant is "
+            f"{stages.owner_of(tenant_id)}; write --name TENANT/{short_name} with the one that you mean",
+            Exit.USAGE_ERROR,
         )
     if args.from_stage is not None:
         promotion.validate_flags(args, name)

@@ -17,7 +17,7 @@ from kn_lambda.api.connection import connect_service
 from kn_lambda.api.targets import announce_targets
 from kn_lambda.api.transport import build_path
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.project.function_names import require_tenant
+from kn_lambda.project.function_names import require_tenant, select_scope
 from kn_lambda.terminal.function_labels import add_stage_column, describe_target
 from kn_lambda.terminal.output import Output, format_pairs, sanitize, table
 from kn_lambda.terminal.prompts import confirm
@@ -33,13 +33,14 @@ _EVERYTHING: Final = "all tenants and stages that the token can access"
 def list_dead_letters(args: Namespace, output: Output) -> None:
     """List dead letters, oldest first."""
     with connect_service(args) as service:
-        page = service.get(f"{_PATH}/letters", count=_MAX_BATCH, **_selection(service, args))
+        tenant_id = _listed_tenant(service)
+        page = service.get(f"{_PATH}/letters", count=_MAX_BATCH, **_selection(args, tenant_id))
         runs = _print_dead_letters(service, page["letters"], output)
     if not page["letters"]:
-        output.info(f"no dead letters found{_describe_scope(service)}")
+        output.info(f"no dead letters found{_describe_scope(tenant_id)}")
     elif page["total"] > len(page["letters"]):
         output.info(
-            f"showing {len(page['letters'])} of {page['total']} dead letters{_describe_scope(service)}"
+            f"showing {len(page['letters'])} of {page['total']} dead letters{_describe_scope(tenant_id)}"
         )
     if runs:
         output.info(f"  next: kn-lambda runs show {runs[-1]}")
@@ -118,8 +119,7 @@ def replay(args: Namespace, output: Output) -> None:
     """Replay one dead letter, all of them, or those with a given cause."""
     _require_one_choice(args)
     with connect_service(args) as service:
-        letter_id = _announce_selection(service, args, output)
-        selection = _selection(service, args, letter_id)
+        letter_id, selection = _announce_selection(service, args, output)
         limit = sys.maxsize if args.is_unlimited else _MAX_BATCH
         if args.plan:
             _print_dry_run(service, selection, "replayed", limit, output)
@@ -164,8 +164,7 @@ def purge(args: Namespace, output: Output) -> None:
     """Delete one dead letter, all of them, or those with a given cause."""
     _require_one_choice(args)
     with connect_service(args) as service:
-        letter_id = _announce_selection(service, args, output)
-        selection = _selection(service, args, letter_id)
+        letter_id, selection = _announce_selection(service, args, output)
         if letter_id:
             service.get(build_path("api", "dlq", "letters", letter_id), **_queue_parameter(args))
         if args.plan:
@@ -176,20 +175,20 @@ def purge(args: Namespace, output: Output) -> None:
     output.result(result, f"{result['purged']} deleted")
 
 
-def _announce_selection(service: Service, args: Namespace, output: Output) -> str:
-    """Name the tenants and stages that a command changes. Return the full ID if it has a dead letter's."""
+def _announce_selection(service: Service, args: Namespace, output: Output) -> tuple[str, dict[str, str]]:
+    """Name what a command changes. Return a single dead letter's full ID, and the request's selection."""
     from automation.dead_letters import display
 
     if args.letter:
         letter = _find_letter(service, args)
         function = display.function_of(letter) if "type" in letter else ""
         announce_targets(service, args, filter(None, [function]))
-        return str(letter["id"])
-    if tenant_id := _selected_tenant(service):
+        return letter["id"], {**_queue_parameter(args), "filter": f"letter={letter['id']}"}
+    if tenant_id := select_scope(args, service.settings):
         announce_targets(service, args, [tenant_id])
-    else:  # Unlike other commands, these ignore the default tenant and do not default to production.
-        output.warn(f"this command covers {_EVERYTHING}; to select one, use --tenant and --stage")
-    return ""
+    else:
+        output.info(f"target: {_EVERYTHING}")
+    return "", _selection(args, tenant_id)
 
 
 def _print_dry_run(
@@ -211,7 +210,7 @@ def _confirm_selection(
     if count:
         letters = "1 dead letter" if count == 1 else f"{count} dead letters"
         cause_suffix = f" with cause {args.cause}" if args.cause else ""
-        scope = "" if args.letter else _describe_scope(service)
+        scope = "" if args.letter else _describe_scope(select_scope(args, service.settings))
         confirm(question.format(letters + cause_suffix) + scope, args, output)
     if total > count:
         remedy = "add --all" if limit == _MAX_BATCH else "run it again"
@@ -224,23 +223,20 @@ def _queue_parameter(args: Namespace) -> dict[str, str]:
     return {"place": "poison"} if args.poison else {}
 
 
-def _selection(service: Service, args: Namespace, letter_id: str = "") -> dict[str, str]:
+def _selection(args: Namespace, tenant_id: str) -> dict[str, str]:
     """Return the request fields that select dead letters. All stages share the queue."""
-    filters = (
-        {"letter": letter_id} if letter_id else {"cause": args.cause, "tenant": _selected_tenant(service)}
-    )
+    filters = {"cause": args.cause, "tenant": tenant_id}
     expression = ",".join(f"{key}={value}" for key, value in filters.items() if value)
     return {**_queue_parameter(args), **({"filter": expression} if expression else {})}
 
 
-def _selected_tenant(service: Service) -> str:
-    """Return the tenant ID that a stage or `--tenant` selects, or "" for all. Raises CommandError."""
+def _listed_tenant(service: Service) -> str:
+    """Return the tenant ID that a stage or `--tenant` limits a list to, or "". Raises CommandError."""
     settings = service.settings
     return require_tenant(settings) if "stage" in settings.origins or settings.tenant_flag else ""
 
 
-def _describe_scope(service: Service) -> str:
-    tenant_id = _selected_tenant(service)
+def _describe_scope(tenant_id: str) -> str:
     return f" in {describe_target(tenant_id) if tenant_id else _EVERYTHING}"
 
 
@@ -253,8 +249,8 @@ def scope_conditions(service: Service, conditions: Iterable[ConditionJson]) -> I
         is_poison = any("--poison" in remedy["command"] for remedy in condition["remedies"])
         line = f"{condition['line']} (all tenants and stages)"
         with contextlib.suppress(CommandError):  # The total is still worth showing.
-            if tenant_id := _selected_tenant(service):
-                selection = _selection(service, Namespace(cause="", poison=is_poison))
+            if tenant_id := _listed_tenant(service):
+                selection = _selection(Namespace(cause="", poison=is_poison), tenant_id)
                 response = service.request(
                     "GET", f"{_PATH}/letters", query={"count": 1, **selection}, repeatable=False
                 )

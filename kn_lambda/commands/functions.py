@@ -107,7 +107,7 @@ def list_functions(args: Namespace, output: Output) -> None:
             f"{sanitize(entry['line'])}"
         )
     if output.format == TABLE:
-        _warn_about_end_of_life(functions, output)
+        _warn_about_end_of_life(functions, args, output)
     top_conditions = [
         *environment_conditions,
         *(
@@ -133,13 +133,16 @@ def _has_runtime(function: FunctionSummaryJson, wanted: str) -> bool:
     return wanted in ("", runtime, split_runtime(runtime)[0])
 
 
-def _warn_about_end_of_life(functions: Iterable[FunctionSummaryJson], output: Output) -> None:
+def _warn_about_end_of_life(
+    functions: Iterable[FunctionSummaryJson], args: Namespace, output: Output
+) -> None:
+    scope = "" if args.third_party else " --all-tenants"
     today = datetime.now(UTC).date()
     for runtime, count in sorted(Counter(entry.get("runtime", "") for entry in functions).items()):
         if end := find_end_of_life(runtime, today):
             language = split_runtime(runtime)[0]
             target = language + DEFAULTS.get(language, list(END_OF_LIFE[language])[-1])
-            remedy = f"\n  to plan an upgrade: kn-lambda upgrade --to {target} --dry-run"
+            remedy = f"\n  to plan an upgrade: kn-lambda upgrade --to {target}{scope} --dry-run"
             output.info(
                 f"{output.colorize('red' if end.has_passed else 'yellow', '!')} {runtime}, the runtime of "
                 f"{texts.pluralize(count, 'function')}: {end.text}{remedy if target != runtime else ''}"

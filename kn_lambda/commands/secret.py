@@ -241,7 +241,7 @@ def _explain_unused(
             f"kn-lambda {secret_command('set', *shared, key)}"
         )
     # After a likely typo, the next step would build on the mistake.
-    if "has_doubtful_target" in args or _suggest_function(owner, references):
+    if _suggest_function(owner, references):
         return
     unused = [key for key in unused if not (key in overriding or _suggest_key(owner, key, keys, references))]
     if unused and owner.function:

@@ -1,17 +1,16 @@
 """`token create|ls|revoke`: manage API tokens without updating the environment's stack."""
 
-import contextlib
 import json
 import os
 from argparse import Namespace
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from components import stages
 from kn_lambda.api.client import Service
 from kn_lambda.api.connection import connect_service
 from kn_lambda.api.transport import build_path
-from kn_lambda.config.settings import Settings, resolve_context, resolve_stage
+from kn_lambda.config.settings import resolve_context, resolve_stage
 from kn_lambda.deployments.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.flags import parse_duration
@@ -36,8 +35,6 @@ def create(args: Namespace, output: Output) -> None:
             headers={"Content-Type": "application/json"},
             repeatable=False,  # A retry could leave behind a token that nobody has received.
         ).json()
-    for warning in _find_unapplied_selections(token["tenant"] or "", service.settings):
-        output.warn(warning)
     _warn_about_new_token(token, output)
     if args.plan:
         print_dry_run(output, f"{_describe(token)} would be created", token=token)
@@ -53,25 +50,6 @@ def _parse_ttl(text: str) -> int:
     return int(parse_duration(text))
 
 
-def _find_unapplied_selections(scope: str, settings: Settings) -> Iterator[str]:
-    """Yield a warning if a token's scope is wider than what other commands would act on."""
-    stage = ""
-    with contextlib.suppress(CommandError):  # An invalid stage is an error only where it applies.
-        stage = resolve_stage({}, os.environ, *resolve_context({"context": settings.context}, os.environ))
-    stage = stage or stages.stage_of(settings.third_party)
-    if stage and stages.SEPARATOR not in scope:
-        yield (
-            f"the selected stage {stage} does not apply to tokens, so this one can access all stages, "
-            f"including {stages.PRODUCTION}; to restrict a token, pass --stage {stage}"
-        )
-    if not scope and settings.origins.get("third_party") == "environment":
-        tenant = stages.owner_of(settings.third_party)
-        yield (
-            f"the selected tenant {tenant} does not apply to tokens, so this one can access all tenants; to "
-            f"restrict a token, pass --tenant {tenant}"
-        )
-
-
 def _warn_about_new_token(token: Mapping[str, Any], output: Output) -> None:
     if token["created_by"] == "unnamed":
         output.warn(
@@ -85,18 +63,28 @@ def _warn_about_new_token(token: Mapping[str, Any], output: Output) -> None:
 
 def _select_scope(args: Namespace, service: Service) -> str | None:
     """Return what a new token may access. None means the same as the user's token. Raises CommandError."""
-    tenant: str | None = args.token_tenant
-    if args.token_stage is None:
-        return tenant
+    if args.all_tenants:
+        return None
     if args.token_stage == stages.PRODUCTION:
         raise CommandError(
             f"a token cannot be restricted to {stages.PRODUCTION}; omit --stage to allow all stages",
             Exit.USAGE_ERROR,
         )
-    tenant = tenant or stages.owner_of(service.get("/whoami").get("tenant", ""))
+    own = "" if args.token_tenant else service.get("/whoami").get("tenant") or ""
+    tenant, named_stage = stages.split_tenant(
+        args.token_tenant or service.settings.third_party or stages.owner_of(own)
+    )
     if not tenant:
-        raise CommandError("a stage belongs to a tenant: add --tenant TENANT", Exit.USAGE_ERROR)
-    return f"{tenant}{stages.SEPARATOR}{args.token_stage}"
+        raise CommandError("no tenant specified: use --tenant TENANT or --all-tenants", Exit.USAGE_ERROR)
+    if args.token_stage and named_stage not in ("", args.token_stage):
+        raise CommandError(
+            f"the tenant has the stage {named_stage}, but --stage is {args.token_stage}; remove one of them",
+            Exit.USAGE_ERROR,
+        )
+    context = resolve_context({"context": service.settings.context}, os.environ)
+    stage = args.token_stage or named_stage or resolve_stage({}, os.environ, *context)
+    scope = stages.join_tenant(tenant, stage)
+    return None if own and stages.includes(scope, own) else scope
 
 
 def list_tokens(args: Namespace, output: Output) -> None:

@@ -40,7 +40,7 @@ from kn_lambda.deployments.upgrade_outcomes import (
     is_rebuild_due,
 )
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.project.function_names import name_of, qualify_tenant
+from kn_lambda.project.function_names import name_of, select_scope
 from kn_lambda.terminal.function_labels import add_stage_column
 from kn_lambda.terminal.output import Output, sanitize, table
 from kn_lambda.terminal.prompts import confirm
@@ -175,12 +175,12 @@ class _FleetUpgrade:
         args, service = self._args, self._service
         if args.names:
             return list(dict.fromkeys(map(service.qualify_name, args.names)))
-        tenant_id = args.third_party and qualify_tenant(args.third_party, service.settings)
+        tenant_id = select_scope(args, service.settings) or None
         return [
             name_of(entry)
             for entry in service.list_functions(on_unreadable=self._note_unreadable, third_party_id=tenant_id)
             if entry["revision"]
-            and (entry["third_party_id"] == tenant_id or service.is_in_stage(entry))
+            and (entry["third_party_id"] == tenant_id if tenant_id else service.is_in_stage(entry))
             and (
                 args.rebuild or split_runtime(entry.get("runtime", ""))[0] in ("", split_runtime(args.to)[0])
             )

@@ -153,6 +153,7 @@ def resolve_settings(flags: Mapping[str, str | None], env: Mapping[str, str], fo
     """
     name, context = resolve_context(flags, env)
     stage = resolve_stage(flags, env, name, context) if "stage" in flags else ""
+    _reject_unclear_variables(flags, env, context)
     layers: list[tuple[str, Mapping[str, Any]]] = [
         ("flag", flags),
         ("environment", {key: env.get(PREFIX + variable) for key, variable in _VARIABLES.items()}),
@@ -162,6 +163,26 @@ def resolve_settings(flags: Mapping[str, str | None], env: Mapping[str, str], fo
     elif not any(_read_value(layer, "server") for _, layer in layers):
         layers += _local_platform_layer(folder, env, name)
     return replace(_merge_layers(layers, name), stage=stage)
+
+
+def _reject_unclear_variables(
+    flags: Mapping[str, str | None], env: Mapping[str, str], context: Mapping[str, Any]
+) -> None:
+    """Raise CommandError for a variable that applies, and is empty or contradicts the named context."""
+    for key, suffix in {**_VARIABLES, "context": "CONTEXT"}.items():
+        variable = PREFIX + suffix
+        if variable not in env or flags.get(key) or (key == "stage" and key not in flags):
+            continue
+        if not (value := env[variable].strip(_PADDING).rstrip("/")):
+            raise CommandError(f"{variable} is empty; set or unset it", Exit.USAGE_ERROR)
+        # Every context has a control plane, even if it has no URL.
+        is_in_context = key == "server" or (key in context and key != "token")
+        if flags.get("context") and is_in_context and value != str(context.get(key)).rstrip("/"):
+            raise CommandError(
+                f"{variable} contradicts the context {flags['context']}; unset the variable, or select no "
+                "context",
+                Exit.USAGE_ERROR,
+            )
 
 
 def resolve_stage(

@@ -88,11 +88,16 @@ def qualify_tenant(tenant: str, settings: "Settings") -> str:
     return tenant_id
 
 
-def require_tenant(settings: "Settings") -> str:
+def require_tenant(settings: "Settings", flags: str = "--tenant TENANT") -> str:
     """Return the ID of the selected tenant and stage. Raises CommandError."""
     if tenant := settings.third_party:
         return qualify_tenant(tenant, settings)
-    raise CommandError("no tenant specified: use --tenant TENANT, or set KN_LAMBDA_TENANT", Exit.USAGE_ERROR)
+    raise CommandError(f"no tenant specified: use {flags}, or set KN_LAMBDA_TENANT", Exit.USAGE_ERROR)
+
+
+def select_scope(args: Namespace, settings: "Settings") -> str:
+    """Return the ID of the selected tenant and stage, or "" for `--all-tenants`. Raises CommandError."""
+    return "" if args.all_tenants else require_tenant(settings, "--tenant TENANT or --all-tenants")
 
 
 def listed_stage(settings: "Settings") -> str:
@@ -149,7 +154,7 @@ def name_from_metadata(metadata: Mapping[str, Any], folder: Path) -> str:
 
 def reject_other_tenant(args: Namespace) -> None:
     """Raise CommandError if a full name in the arguments contradicts `--tenant`."""
-    if not (flag := _overriding_tenant(args)):
+    if not (flag := vars(args).get("third_party")):
         return
     from components import stages
 
@@ -164,17 +169,12 @@ def reject_other_tenant(args: Namespace) -> None:
             )
 
 
-def _overriding_tenant(args: Namespace) -> str:
-    """Return `--tenant`, except for `secret`. There it has always been a default that a full name beats."""
-    return "" if args.command.startswith("secret ") else vars(args).get("third_party") or ""
-
-
 def fill_default_name(args: Namespace) -> None:
     """Default an omitted name to the function in the current folder.
 
     Raises CommandError if the current folder is not a function.
     """
-    values, tenant = vars(args), _overriding_tenant(args)
+    values, tenant = vars(args), vars(args).get("third_party") or ""
     for name in ("name", "build", "all"):
         if values.get(name, "") is None:
             spans_functions = any(map(values.get, ("correlation", "shared", "everywhere")))
@@ -212,7 +212,7 @@ def _shift_numeric_argument(args: Namespace, number: str, next_argument: str) ->
     is_taken = len(current_value) > 1 if isinstance(current_value, list) else current_value
     if is_taken or not _is_one_function(Path.cwd()):
         return
-    args.name = _require_function_name(Path.cwd(), _overriding_tenant(args))
+    args.name = _require_function_name(Path.cwd(), vars(args).get("third_party") or "")
     value = number if next_argument == "data" else int(number)
     vars(args)[next_argument] = [value, *current_value] if isinstance(current_value, list) else value
 

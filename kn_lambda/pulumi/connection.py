@@ -38,7 +38,9 @@ def _find_problem(key: str, value: Any) -> str:
         return ""
     if not isinstance(text := unwrap(value), str):
         return f"{key} must be a string, not {type(text).__name__}"
-    if key == "server" and text:
+    if key != "token" and not text.strip():
+        return f"{key} is empty; set or omit it"
+    if key == "server":
         try:
             normalize_url(text)
         except CommandError as error:

@@ -16,6 +16,8 @@ SOURCE_HASH: Final = "sourceHash"
 The output of this name is the hash that was deployed, or empty after drift. It differs from the input while
 changes are ignored, because the engines record the new inputs of an unchanged resource.
 """
+CONFIRM_TARGET: Final = "confirmTarget"
+"""An input that only the check reads, so that setting it changes nothing."""
 IDENTITY: Final[tuple[str, ...]] = ("name", "tenant", "stage")
 """The inputs that identify a function. A change replaces it."""
 _RESERVED_SECTIONS: Final = {"env": "env", "source": "path"}
@@ -26,8 +28,12 @@ _SOURCE_PATHS: Final = frozenset({"path", SOURCE_HASH, "source_hash", "*"})
 
 def normalize(inputs: Properties) -> Properties:
     """Return the program's inputs without nulls. The values of a secret `env` become secrets of their own."""
-    result = {key: value for key, value in inputs.items() if value is not None and key != SOURCE_HASH}
-    if result.get("stage") in ("", PRODUCTION):  # Naming the default stage must not replace the function.
+    result = {
+        key: value
+        for key, value in inputs.items()
+        if value is not None and key not in (SOURCE_HASH, CONFIRM_TARGET)
+    }
+    if result.get("stage") == PRODUCTION:  # Naming the default stage must not replace the function.
         del result["stage"]
     if isinstance(env := result.get("env"), Secret) and isinstance(env.value, dict):
         result["env"] = {name: secret(value) for name, value in env.value.items()}

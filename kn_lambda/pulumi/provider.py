@@ -27,6 +27,7 @@ from engine.state import urns
 from engine.values.model import UNKNOWN, contains_unknown, unwrap
 from kn_common.kubernetes_client import progress
 from kn_lambda.api.function_secrets import function_secret_name
+from kn_lambda.api.targets import check_new_target
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.pulumi.connection import Connection, check_config
 from kn_lambda.pulumi.declarations import Declaration, Declarations
@@ -39,6 +40,7 @@ from kn_lambda.pulumi.deployment import (
     read_spec,
 )
 from kn_lambda.pulumi.inputs import (
+    CONFIRM_TARGET,
     IDENTITY,
     SOURCE_HASH,
     compare,
@@ -49,7 +51,7 @@ from kn_lambda.pulumi.inputs import (
 )
 from kn_lambda.pulumi.resources import FUNCTION_TYPE
 from kn_lambda.pulumi.secret_variables import SecretVariables, secret_values
-from kn_lambda.terminal.output import sanitize_lines
+from kn_lambda.terminal.output import Output, sanitize_lines
 
 
 class FunctionProvider:
@@ -88,7 +90,6 @@ class FunctionProvider:
         parsed = urns.parse(urn)
         if parsed.type != FUNCTION_TYPE:
             raise ProviderError(f"unknown resource type {parsed.type}; this package has only {FUNCTION_TYPE}")
-        _warn_about_empty_target(news, self._config)
         inputs = normalize(news)
         if failures := tuple(find_failures(inputs)):
             return CheckResult(inputs=inputs, failures=failures)
@@ -107,6 +108,8 @@ class FunctionProvider:
             if not _is_source_known(inputs):
                 return CheckResult(inputs={**inputs, SOURCE_HASH: UNKNOWN})
             name = connection.qualify_name(_full_name(inputs))
+            if unwrap(news.get(CONFIRM_TARGET)) is not True and (failure := _check_target(connection, name)):
+                return CheckResult(inputs=inputs, failures=(failure,))
             self._declarations.add(
                 Declaration(
                     urn=urn,
@@ -272,18 +275,6 @@ class FunctionProvider:
                 raise ProviderError(str(error)) from None
 
 
-def _warn_about_empty_target(inputs: Properties, config: Properties) -> None:
-    """Warn about empty values that select a target. They are often variables that were not set."""
-    if inputs.get("stage") == "":
-        progress.notify(
-            f"warning: stage is empty, so the function is deployed to {stages.PRODUCTION}; if that is "
-            f'intended, omit stage or set it to "{stages.PRODUCTION}"'
-        )
-    for key in ("context", "server", "tenant"):
-        if unwrap(config.get(key)) == "":
-            progress.notify(f"warning: the provider's {key} is empty, so the default applies; set or omit it")
-
-
 def _find_owner(declared: Sequence[Declaration], urn: str, name: str) -> Declaration | None:
     """Return the declaration that keeps a function when the resource `urn` is deleted, if there is one.
 
@@ -429,6 +420,16 @@ def _check_identity(inputs: Properties) -> CheckFailure | None:
     if isinstance(inputs["name"], str) and "/" in inputs["name"]:
         return CheckFailure("name", f"invalid name {inputs['name']!r}; pass the tenant in the input tenant")
     return None
+
+
+def _check_target(connection: Connection, name: str) -> CheckFailure | None:
+    """Reject a new tenant or stage whose name looks like a mistake."""
+    if connection.has_revision(name):
+        return None
+    doubts = check_new_target(connection, name.partition("/")[0], Output(quiet=True), is_plan=True)
+    reason = "; ".join(doubts).replace("--stage", "the stage")
+    remedy = "If the name is intended, set confirm_target=True"
+    return CheckFailure(CONFIRM_TARGET, f"{reason} {remedy}") if doubts else None
 
 
 def _is_source_known(inputs: Properties) -> bool:

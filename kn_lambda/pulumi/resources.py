@@ -39,6 +39,7 @@ class Function(pulumi.CustomResource):
         name: pulumi.Input[str] | None = None,
         tenant: pulumi.Input[str] | None = None,
         stage: pulumi.Input[str] | None = None,
+        confirm_target: bool | None = None,
     ) -> None:
         """Declare a function.
 
@@ -49,6 +50,7 @@ class Function(pulumi.CustomResource):
         :param tenant: The function's tenant. Defaults to the tenant in function.yaml, or else the provider's.
         :param stage: The function's stage, which also selects the overrides in function.yaml. Defaults to
             production.
+        :param confirm_target: Create the tenant or the stage although its name resembles another one.
         """
         inputs = {
             "path": os.fspath(path) if isinstance(path, os.PathLike) else path,
@@ -57,6 +59,7 @@ class Function(pulumi.CustomResource):
             "name": name,
             "tenant": tenant,
             "stage": stage,
+            "confirmTarget": confirm_target,
         }
         outputs = dict.fromkeys(("url", "public_url", "revision", "namespace"))
         super().__init__(FUNCTION_TYPE, resource_name, {**inputs, **outputs}, opts)

@@ -53,14 +53,12 @@ def _dry_run(text: str) -> Flag:
     return _switch("--dry-run", text, dest="plan")
 
 
-def _parse_tenant(text: str) -> str:
-    if not text.strip():
-        raise argparse.ArgumentTypeError("the tenant is empty; check for an unset shell variable")
-    return text
+def _all_tenants(text: str) -> Flag:
+    return _switch("--all-tenants", text)
 
 
 def _tenant(text: str) -> Flag:
-    return _flag("--tenant", text, "TENANT", None, dest="third_party", type=_parse_tenant)
+    return _flag("--tenant", text, "TENANT", None, dest="third_party")
 
 
 def _stage(text: str) -> Flag:
@@ -156,7 +154,11 @@ _JOB = (
     _flag("--cpu", "the Job's CPU cores, such as 4"),
     _number("--gpu", "the Job's number of GPUs"),
 )
+_CONFIRM_TARGET = _switch(
+    "--confirm-target", "continue although the tenant or the stage looks like a mistake"
+)
 _SPEC = (
+    _CONFIRM_TARGET,
     _flag(
         "--name",
         "the function name, or one of `functions` in function.yaml (default: its name, or the folder's)",
@@ -207,14 +209,13 @@ _TTL = _flag("--ttl", "make the stage temporary: delete it after this time, such
 _STAGE = _stage("the stage, such as staging (default: the context's stage, or production)")
 _TENANT = _tenant("the tenant, if the function's name has none (default: the context's tenant)")
 _LISTED_TENANT = _tenant("the tenant (default: the context's for a function or a stage, otherwise all)")
-_EXPECTED_STAGE = _stage("warn if the ID belongs to another stage; an ID is found in any stage")
+_EXPECTED_STAGE = _stage("fail if the ID belongs to another stage")
 _UNUSED_STAGE = _stage("the stage for suggested commands; an ID is found in any stage")
+_SELECTED_TENANT = _tenant("the tenant (default: the context's tenant)")
 _DLQ_SCOPE = (
-    _tenant("select only this tenant's dead letters in one stage, which is production by default"),
-    _stage(
-        "select only this stage of the tenant (default: the context's stage; without a stage or --tenant, "
-        "all stages of all tenants that the token can access)"
-    ),
+    _SELECTED_TENANT,
+    _STAGE,
+    _all_tenants("cover all tenants and stages that the token can access"),
 )
 
 _STATES = ("failed", "sent-again", "succeeded", "waiting", "running", "cancelled")
@@ -504,10 +505,11 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _switch("--strict", "exit with 1 unless every run continues"),
     ),
     "runs move": (_FUNCTION, _dry_run("show what would happen to each run without moving any")),
-    "secret set": (_FUNCTION, _KEY, *_SECRET_CHANGE),
+    "secret set": (_FUNCTION, _KEY, _CONFIRM_TARGET, *_SECRET_CHANGE),
     "secret import": (
         _FUNCTION,
         _positional("file", "a file with NAME=VALUE lines, or - for standard input"),
+        _CONFIRM_TARGET,
         *_SECRET_CHANGE,
         _YES,
     ),
@@ -528,18 +530,20 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         ),
         _flag(
             "--tenant",
-            "the only tenant that the token can access (default: the same tenants as your token)",
+            "the only tenant that the token can access (default: the context's tenant)",
             "TENANT",
             default=None,
             dest="token_tenant",
         ),
         _flag(
             "--stage",
-            "the only stage that the token can access, or a prefix such as 'pr-*' (default: all stages)",
+            "the only stage that the token can access, or a prefix such as 'pr-*' (default: the context's "
+            "stage, or all stages)",
             "NAME",
             default=None,
             dest="token_stage",
         ),
+        _all_tenants("let the token access all tenants and stages that your token can access"),
         _flag(
             "--ttl",
             "let the token expire after this time, such as 12h or 90d (default: when your token does)",
@@ -586,7 +590,6 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             "instead of a function's events, delete this tenant's outcomes that wait for their callbacks",
             "TENANT",
             None,
-            type=_parse_tenant,
         ),
         _dry_run("show the backlog without deleting it"),
         _YES,
@@ -657,13 +660,14 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     "completion": (_positional("shell", "the shell: bash, zsh or fish", choices=("bash", "zsh", "fish")),),
 }
 _SCOPE_FLAGS: dict[str, tuple[Flag, ...]] = {
-    **dict.fromkeys(("dlq ls", "dlq replay", "dlq purge"), _DLQ_SCOPE),
+    "dlq ls": (_LISTED_TENANT, _stage("the stage (default: the context's stage, or all stages)")),
+    **dict.fromkeys(("dlq replay", "dlq purge"), _DLQ_SCOPE),
     **dict.fromkeys(("build ls", "runs ls"), (_LISTED_TENANT, _STAGE)),
     **dict.fromkeys(("reject", "runs cancel", "runs callback"), (_EXPECTED_STAGE,)),
     **dict.fromkeys(("runs show", "runs logs", "dlq show"), (_UNUSED_STAGE,)),
     **dict.fromkeys(("dev", "doctor"), (_STAGE,)),
-    "releases": (_tenant("the tenant (default: the context's tenant)"), _STAGE),
-    "upgrade": (_tenant("upgrade only the functions of this tenant (default: all tenants)"), _STAGE),
+    "releases": (_SELECTED_TENANT, _STAGE),
+    "upgrade": (_SELECTED_TENANT, _STAGE, _all_tenants("upgrade the stage's functions in all tenants")),
     "send": (_tenant("the tenant of the event (default: the context's tenant)"), _STAGE),
     "approve": (
         _tenant("list only the plans of this tenant (default: all tenants)"),
@@ -698,7 +702,7 @@ EXAMPLES = {
     "describe": ("describe hello", "describe hello --url --stage staging"),
     "rollback": ("rollback hello", "rollback hello 3", "rollback --release"),
     "upgrade": (
-        "upgrade --to python3.14 --dry-run",
+        "upgrade --to python3.14 --all-tenants --dry-run",
         "upgrade --to nodejs24 --untested shop checkout",
         "upgrade --rebuild --containing 'openssl<3.0.19'",
     ),

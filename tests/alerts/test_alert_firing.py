@@ -138,7 +138,7 @@ def purge(environment: Environment) -> None:
     queues = f'queue=~"{environment.namespace}[.].+",queue!~".+{REPLACED}"'
     empty = f"sum(rabbitmq_detailed_queue_messages{{{queues}}}) == 0"
     eventually(lambda: environment.prometheus.find(empty), seconds=ROUNDS_SECONDS)
-    status, output = environment.run_command("kn-lambda dlq purge --yes")
+    status, output = environment.run_command("kn-lambda dlq purge --all-tenants --yes")
     assert status == 0, output
 
 

@@ -138,7 +138,7 @@ def test_failover_restores_functions_from_the_replica(operator, cli):
     operator.deploy("retired", "first")
     primary.finishes_builds = False
     operator.deploy("hello", "unfinished", "--secret API_KEY --no-wait")
-    token = operator.run("kn-lambda token create ci --permissions read 2>/dev/null").strip()
+    token = operator.run("kn-lambda token create ci --all-tenants --permissions read 2>/dev/null").strip()
     operator.run("kn-lambda delete retired --yes; kn-lambda env backup backup.zip --include-secrets")
     lost = operator.read_outputs()
     operator.delete_cluster()

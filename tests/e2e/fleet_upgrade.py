@@ -31,7 +31,7 @@ _KINDS = {2: "sums", 5: "cgi", 8: "pinned", 13: "sums", 19: "owned"}
 _CODE = {"sums": _SUMS, "cgi": _IMPORTS_CGI}
 _EVENT = {"prices": [0.1] * 10}
 _PAUSE_SECONDS = 0.1
-_UPGRADE = ("upgrade", "--to", NEW, "--yes", "-o", "json")
+_UPGRADE = ("upgrade", "--to", NEW, "--all-tenants", "--yes", "-o", "json")
 
 
 class Fleet:

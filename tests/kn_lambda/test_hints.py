@@ -37,7 +37,7 @@ PLACEHOLDER_HINTS = {
     "secret set 1 KEY",
     "secret set 1 TOKEN",
     "send TYPE DATA --server 1",
-    "token create NAME --permissions deploy",
+    "token create NAME --tenant TENANT --permissions deploy",
     "stage delete STAGE",
 }
 """Hints with placeholders for values that only the user knows."""

@@ -19,23 +19,50 @@ def test_invalid_stage_variable_is_an_error_where_it_would_apply(value, cli, ser
 
 
 @cases(
-    *(({name: ""}, "", f"KN_LAMBDA_{name} is empty and is ignored") for name in ("CONTEXT", "TOKEN")),
-    ({"TENANT": ""}, "--tenant shop", "KN_LAMBDA_TENANT is empty and is ignored"),
+    ({"TENANT": ""}, "--tenant shop", ""),
     (
         {"THIRD_PARTY": "shop", "CLI_SOURCE": "x", "SERVICE_HOST": "h", "TOKEN": "t", "TOKEN_EU": "u"},
         "--reason ''",
         "",
     ),
-    *(({}, f"{flag} ''", f"{flag} is empty") for flag in ("--context", "--server", "--plan-id", "--canary")),
-    ({}, "--name=", "--name is empty"),
+    *(({}, f"{flag} ''", f"{flag} is empty") for flag in ("--plan-id", "--canary")),
     ({}, "--force ''", "an argument is empty"),
-    ({}, "--context local", "KN_LAMBDA_SERVER takes precedence over --context local"),
 )
 def test_ignored_input_gets_a_warning(variables, flags, warning, cli, server, monkeypatch):
     for name, value in variables.items():
         monkeypatch.setenv(f"KN_LAMBDA_{name}", value)
     status, _, err = cli(f"{DEPLOY} --quiet {flags}", DONE)
     assert (status, err, server.seen[0].json()["subject"]) == (Exit.DONE, containing(warning), "shop/hello")
+
+
+@cases(
+    *(({name: " "}, DEPLOY, f"KN_LAMBDA_{name} is empty") for name in ("SERVER", "TOKEN", "TENANT")),
+    ({"CONTEXT": ""}, DEPLOY, "KN_LAMBDA_CONTEXT is empty"),
+    *(({}, f"{DEPLOY} {flag} ''", f"{flag} is empty") for flag in ("--context", "--server", "--name")),
+    *(({}, f"{line} --tenant=", "--tenant is empty") for line in ("token create ci", "token ls", "tenants")),
+    ({}, "token create ci --stage ''", "--stage is empty"),
+    ({}, f"{DEPLOY} --context local", "KN_LAMBDA_SERVER contradicts the context local"),
+    ({}, f"{DEPLOY} --stage qa --stage=production", "--stage is repeated, with qa and production"),
+    ({}, f"{DEPLOY} -ceu --context local", "--context is repeated"),
+    ({}, "secret set shop/hello KEY --tenant acme", "shop/hello has the tenant shop, but --tenant is acme"),
+    ({}, "token create ci --tenant a..qa --stage pr-1", "has the stage qa, but --stage is pr-1"),
+    ({}, "token create ci --all-tenants --tenant acme", "--all-tenants contradicts --tenant"),
+    ({}, "dlq purge --all-tenants --stage production", "--all-tenants contradicts --stage"),
+    ({}, "dlq replay abc --all-tenants", "--all-tenants contradicts the name or ID"),
+    ({}, "upgrade a --rebuild --all-tenants", "--all-tenants contradicts the name or ID"),
+)
+def test_unclear_target_is_an_error(variables, line, message, cli, server, monkeypatch):
+    for name, value in variables.items():
+        monkeypatch.setenv(f"KN_LAMBDA_{name}", value)
+    assert (*cli(line)[::2], server.seen) == (Exit.USAGE_ERROR, containing(message), [])
+
+
+@cases("dlq purge --yes", "dlq replay --yes", "upgrade --rebuild --yes", "token create ci")
+def test_command_needs_a_tenant_or_all_tenants(line, cli, server, monkeypatch):
+    monkeypatch.delenv("KN_LAMBDA_TENANT")
+    server.handler = lambda request: json_response(tenant=None)
+    status, _, err = cli(line)
+    assert (status, err, server.asked("POST")) == (Exit.USAGE_ERROR, containing("or --all-tenants"), [])
 
 
 @cases(
@@ -75,7 +102,7 @@ def test_tenant_variable_overrides_the_context(cli, server, monkeypatch):
     cli(f"context set eu --server {server.url} --tenant other")
     monkeypatch.setenv("KN_LAMBDA_TENANT", "acme")
     assert cli(DEPLOY, DONE).err == "target: tenant acme, stage production\n"
-    assert "KN_LAMBDA_TENANT takes precedence over --context eu" in cli(f"{DEPLOY} -c eu", DONE).err
+    assert "KN_LAMBDA_TENANT contradicts the context eu" in cli(f"{DEPLOY} -c eu").err
 
 
 @cases(
@@ -111,7 +138,7 @@ def test_tenant_flag_restricts_pending_plans(cli):
 
 
 @cases(
-    ("dlq purge --yes --tenant ''", "the tenant is empty; check for an unset shell variable\n"),
+    ("dlq purge --yes --tenant ''", "--tenant is empty; check for an unset shell variable\n"),
     (
         "delete a shop/b --tenant acme",
         "shop/b has the tenant shop, but --tenant is acme; remove one of them\n",

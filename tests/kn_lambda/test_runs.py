@@ -130,21 +130,22 @@ STORED_AT = AT.format(0)
 DEAD_LETTER = {"id": "abc1", "type": "network.notifi.lambda.parser.start", "subject": "prices", "replays": 0}
 DEAD_LETTER |= {"cause": "runtime_error", "kept_at": STORED_AT, "data": '{"order": 17}'}
 DEAD_LETTER |= {"error_data": '{"error": {"message": "no vat"}}'}
-QUESTION = "replay 2 dead letters with cause timeout in all tenants and stages…? [y/N]"
+TIMEOUTS = {"filter": "cause=timeout,tenant=shop", "count": 2}
+QUESTION = "replay 2 dead letters with cause timeout in tenant shop, stage production? [y/N]"
 
 
 @cases(
     ("purge nope --yes", None, Exit.UNKNOWN, "kn-lambda dlq ls", "", {}),
     ("purge abc --yes", None, Exit.USAGE_ERROR, "kn-lambda dlq ls", "", {}),
-    ("purge", None, Exit.USAGE_ERROR, "delete 2 dead letters in all…: cannot ask for confirmation", "", {}),
+    ("purge", None, Exit.USAGE_ERROR, "delete 2 dead letters in…: cannot ask for confirmation", "", {}),
     ("purge --dry-run", None, Exit.DONE, "2 of 2 dead letters would be deleted", "", {}),
     ("purge --yes", None, Exit.DONE, "…", "purge", {"count": 2, "confirm": True}),
     ("replay --dry-run", None, Exit.DONE, "2 of 2 dead letters would be replayed", "", {}),
     ("replay abc1", None, Exit.DONE, "…", "letters/abc1/replay", {}),
     ("replay", None, Exit.USAGE_ERROR, "cannot ask for confirmation", "", {}),
     ("replay --yes", None, Exit.DONE, "…", "replay", {"count": 2}),
-    ("replay --cause timeout --yes", "", Exit.DONE, "…", "replay", {"filter": "cause=timeout", "count": 2}),
-    ("replay --cause timeout", "y", Exit.DONE, QUESTION, "replay", {"filter": "cause=timeout", "count": 2}),
+    ("replay --cause timeout --yes", "", Exit.DONE, "…", "replay", TIMEOUTS),
+    ("replay --cause timeout", "y", Exit.DONE, QUESTION, "replay", TIMEOUTS),
     *(("replay --cause timeout", no, Exit.USAGE_ERROR, QUESTION, "", {}) for no in ("", "n")),
 )
 def test_dlq_purge_and_replay_require_confirmation(words, typed, status, reported, path, fields, cli, server):

@@ -91,8 +91,8 @@ def test_partly_read_file_gets_a_warning(offset, expected, monkeypatch):
 def test_import_compares_the_file_name_with_the_stage(name, flags, warning, cli):
     write_files(".", {name: "NEW=value"})
     line = f"secret import api {name} {flags} --quiet"
-    assert cli(line)[::2] == (Exit.DONE, containing(warning))
-    assert cli(line, typed="n").status == (Exit.USAGE_ERROR if warning else Exit.DONE)
+    assert cli(line)[::2] == (Exit.USAGE_ERROR if warning else Exit.DONE, containing(warning))
+    assert cli(line, typed="y").status == cli(f"{line} --confirm-target").status == Exit.DONE
 
 
 @cases(
@@ -106,11 +106,7 @@ def test_import_compares_the_file_name_with_the_stage(name, flags, warning, cli)
     (f"{DEPLOY} --unset DB_PASS", "DB_PASS stays set, because function.yaml has it"),
     (f"{DEPLOY} --unset MODE", "MODE stays set"),
     (f"{DEPLOY} --env MODE=slow --unset FROM_FLAG", ""),
-    (f"{DEPLOY} --stage staging --stage=production", "production applies, and staging is ignored"),
-    (f"{DEPLOY} --tenant acme --tenant shop", "--tenant is repeated: shop applies, and acme is ignored"),
-    (f"{DEPLOY} -ceu --context local", "--context is repeated"),
     (f"{DEPLOY} --stage staging --stage staging", ""),
-    ("secret set api NEW --tenant staging", "the tenant staging is new; did you mean --stage staging?"),
 )
 def test_doubtful_command_continues_with_a_warning(line, warning, cli):
     status, _, err = cli(f"{line} --quiet", piped=b"KN_LAMBDA_STAGE=staging")
@@ -129,9 +125,9 @@ def test_rollback_asks_before_it_replaces_a_secret(cli, server):
 
 
 @cases("KN_STAGE", "KNLAMBDA_STAGE", "kn_lambda_stage", "KN_ENV")
-def test_variable_with_a_misspelled_prefix_gets_a_warning(name, cli, monkeypatch):
+def test_variable_with_a_misspelled_prefix_is_an_error(name, cli, monkeypatch):
     monkeypatch.setenv(name, "staging")
-    assert cli(DEPLOY).err == containing(f"{name} is ignored; did you mean KN_LAMBDA_STAGE?")
+    assert cli(DEPLOY)[::2] == (Exit.USAGE_ERROR, containing(f"{name}; did you mean KN_LAMBDA_STAGE?"))
 
 
 @cases(

@@ -71,7 +71,7 @@ def test_full_name_keeps_its_stage_unless_the_flag_contradicts_it(home):
 
 
 @cases(
-    ("deploy --stage ''", "invalid stage '' in --stage"),
+    ("deploy --stage ''", "--stage is empty"),
     ("deploy --stage feature/Login", "such as feature-login"),
     (f"deploy --name {'t' * 60}/hello --stage qa", "the tenant and the stage are too long together"),
     ("deploy --ttl 3d", "requires --stage NAME"),

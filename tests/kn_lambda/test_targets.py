@@ -124,17 +124,22 @@ def test_several_folders_are_confirmed_once_before_any_upload(cli, platform):
     ("--tenant Shop", "the new tenant Shop", "the tenant Shop is new; did you mean shop?"),
     ("--tenant shpo --stage qa", "the new tenant shpo and the new stage qa", "did you mean shop?"),
 )
-def test_script_is_told_about_a_new_target_and_continues(flags, created, warning, cli, platform):
-    status, _, err = cli(f"{DEPLOY} {flags}")
-    assert (status, len(platform.changes)) == (Exit.DONE, 1)
+def test_script_creates_a_new_target_unless_it_looks_like_a_mistake(flags, created, doubt, cli, platform):
+    status, _, err = cli(f"{DEPLOY} {flags} --yes")
+    assert (status, len(platform.changes)) == ((Exit.USAGE_ERROR, 0) if doubt else (Exit.DONE, 1))
     assert (f"this command creates {created}\n" in err, "creates" in err) == (bool(created),) * 2
-    assert err.partition("warning: ")[2] == containing(warning)
+    assert err.partition("error: ")[2] == containing(doubt)
+    assert cli(f"{DEPLOY} {flags} --confirm-target").status == Exit.DONE
 
 
 @cases(
     ("--stage prod", "n", True, Exit.USAGE_ERROR),
     ("--stage prod", "y", True, Exit.DONE),
-    *((f"--stage prod {flag}", "n", False, Exit.DONE) for flag in ("--yes", "--no-input", "--dry-run")),
+    *(
+        (f"--stage prod {flag}", "y", False, Exit.USAGE_ERROR)
+        for flag in ("--yes", "--no-input", "--dry-run")
+    ),
+    ("--stage pr12 --ttl 1d", "n", False, Exit.DONE),
     ("--stage qa", "n", False, Exit.DONE),
 )
 def test_terminal_asks_about_a_similar_name(flags, typed, asks, status, cli, platform):
@@ -148,10 +153,8 @@ def test_secret_asks_about_the_stage_before_the_value(cli, platform):
     assert (status, "value for" in err, platform.changes) == (Exit.USAGE_ERROR, False, [])
 
 
-def test_stage_with_only_secrets_is_still_doubtful(cli, platform):
+def test_existing_stage_needs_no_confirmation(cli, platform):
     platform.functions["shop..prod"] = []
-    assert "the stage prod has no functions, and is separate" in cli(f"{DEPLOY} --stage prod").err
-    platform.functions["shop..prod"] = ["hello"]
     assert cli(f"{DEPLOY} --stage prod").err == "target: tenant shop, stage prod\n"
 
 
@@ -172,19 +175,19 @@ def test_failed_lookup_does_not_stop_a_deployment(code, warning, cli, platform):
     ("approve plan-1 --stage production", "the stage production is selected, but this command acts on qa"),
     ("dlq purge abc --stage staging", "the stage staging is selected, but this command acts on qa"),
     ("build cancel build-1 --tenant shop", "--tenant is shop, but this command acts on the tenant acme"),
-    ("secret set shop/hello KEY --tenant acme", "--tenant is acme, but this command acts on the tenant shop"),
     (
         """send io.knative.lambda.command.service.delete '{"third_party_id": "shop"}' --stage qa""",
         "the stage qa is selected, but this command acts on production",
     ),
 )
-def test_target_outside_the_selection_needs_confirmation(line, warning, cli, platform):
-    status, _, err = cli(line, typed="n")
-    assert (status, err, platform.changes) == (Exit.USAGE_ERROR, containing(f"warning: {warning}\n"), [])
+def test_target_outside_the_selection_is_an_error(line, message, cli, platform):
+    status, _, err = cli(line, typed="y")
+    assert (status, err, platform.changes) == (Exit.USAGE_ERROR, containing(f"error: {message}; if"), [])
 
 
 @cases(
-    ("", None, f"warning: this command covers {ALL_SCOPES}…only 1000 of the 1500 dead letters"),
+    ("", "tenant=shop", "target: tenant shop, stage production"),
+    ("--all-tenants", None, f"target: {ALL_SCOPES}…only 1000 of the 1500 dead letters"),
     ("--stage qa", "tenant=shop..qa", "target: tenant shop, stage qa"),
     ("--tenant acme", "tenant=acme", "target: tenant acme, stage production"),
 )
@@ -193,9 +196,10 @@ def test_purge_states_its_scope(flags, selection, message, cli, platform):
     assert platform.changes[0].json().get("filter") == selection
 
 
-@cases("ls", "replay", "purge")
-def test_dead_letter_help_states_the_default_scope(command, cli):
-    assert "all stages of all tenants" in " ".join(cli(f"dlq {command} --help").out.split())
+@cases(("", "shop..qa"), ("--tenant acme", "acme..qa"), ("--all-tenants", None))
+def test_upgrade_lists_the_functions_of_the_selected_tenant(flags, tenant, cli, server):
+    cli(f"upgrade --rebuild --yes --stage qa {flags}")
+    assert parse_qs(urlsplit(server.seen[0].target).query).get("third_party_id", [None]) == [tenant]
 
 
 @cases(

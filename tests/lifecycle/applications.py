@@ -219,7 +219,7 @@ class _Checker:
         self._world.settle()
         self._world.clock.forward(hours=1)  # The watch for errors ends.
         self._world.invoke(failed_percent=0)
-        self._kn("upgrade --rebuild --yes")
+        self._kn("upgrade --rebuild --all-tenants --yes")
 
     def run(self, _):
         self._has_run_with_secret |= self._world.start_run()[1]

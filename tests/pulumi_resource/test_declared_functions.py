@@ -157,7 +157,10 @@ def test_name_selects_one_of_several_functions_and_marks_it_as_managed(stack, kn
 
 
 @both_command_lines
-def test_empty_stage_gets_a_warning(stack):
-    stack.write(SHOP.format('stage=""'))
+def test_empty_or_misspelled_stage_is_an_error(stack):
+    for stage, problem in {"": "invalid stage ''", "prodution": "did you mean the stage production?"}.items():
+        stack.write(SHOP.format(f"stage={stage!r}"))
+        assert problem in stack.run("preview", fails=True)
 
-    assert "warning: stage is empty, so the function is deployed to production" in stack.run("preview")
+    stack.write(SHOP.format('stage="prod", confirm_target=True'))
+    assert "did you mean" not in stack.run("preview")

@@ -231,9 +231,11 @@ async def test_release_that_exceeds_a_quota_deploys_nothing(start):
     assert world.state("acme/one").is_gone
 
 
-async def test_name_flag_warns_of_another_tenant(world, app):
+async def test_name_flag_does_not_move_to_another_tenant(world, app):
     write_files(app, {"one/function.yaml": "metadata: {namespace: other}"})
-    assert "--name deploys to acme/x" in (await world.kn("deploy one --name x --no-wait")).err
+    rejected = await world.kn("deploy one --name x --no-wait", Exit.USAGE_ERROR)
+    assert "function.yaml names the tenant other, but the selected tenant is acme" in rejected.err
+    await world.kn("deploy one --name acme/x --no-wait")
 
 
 @pytest.mark.parametrize("line", ["deploy .", "deploy one", "rollback one 1"])

@@ -79,21 +79,21 @@ async def test_deletion_names_the_pending_change_that_it_supersedes(make, connec
 
 
 @pytest.mark.parametrize(
-    ("flags", "scope", "warning"),
+    ("flags", "scope"),
     [
-        ("--tenant acme", "tenant acme, all stages", "to restrict a token, pass --stage staging\n"),
-        ("", "all tenants, all stages", "to restrict a token, pass --tenant acme\n"),
-        ("--tenant acme --stage staging", "tenant acme, stage staging", None),
+        ("", "tenant acme, stage staging"),
+        ("--tenant globex", "tenant globex, stage staging"),
+        ("--stage qa", "tenant acme, stage qa"),
+        ("--all-tenants", "all tenants, all stages"),
     ],
 )
-async def test_token_create_states_its_scope(flags, scope, warning, make, connect, monkeypatch):
+async def test_token_gets_the_selected_tenant_and_stage(flags, scope, make, connect, monkeypatch):
     kn = await connect(make(Platform))
     monkeypatch.setenv("KN_LAMBDA_STAGE", "staging")
 
     status, _, err = await kn(f"token create ci {flags}")
 
     assert (status, err) == (0, containing(f"ci for {scope} (read)"))
-    assert warning in err if warning else "does not apply" not in err
 
 
 async def test_command_outside_the_scope_of_the_token_names_that_scope(make, connect, monkeypatch):

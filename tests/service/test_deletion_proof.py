@@ -164,7 +164,11 @@ async def test_running_deletion_waits_for_an_unreadable_record_and_suspends_the_
     assert world.secret_storage.read(naming.shared_secret("acme"))
 
 
-@cases(("ls", Exit.DONE), ("upgrade --rebuild --yes", Exit.FAILED), ("env restore --yes", Exit.FAILED))
+@cases(
+    ("ls", Exit.DONE),
+    ("upgrade --rebuild --all-tenants --yes", Exit.FAILED),
+    ("env restore --yes", Exit.FAILED),
+)
 async def test_commands_name_an_unreadable_function(line, expected, world, terminal):
     await world.create("acme/app")
     damage(world, "acme/app")

@@ -86,7 +86,7 @@ async def test_chain_follows_its_creator_in_the_stack(world, tenant, lines, expe
 
 async def test_unnamed_creator_is_identified_by_its_value(world, terminal):
     world.write_tokens("rights=deploy,tokens", f"{DAN} rights=deploy,tokens")
-    _, token, err = await (await terminal(world))("token", "create", "ci")
+    _, token, err = await (await terminal(world))("token", "create", "ci", "--all-tenants")
     assert ("your token has no name" in err, await whoami_status(world, token.strip())) == (True, 200)
 
     world.tokens.write_text(f"{DAN} rights=deploy,tokens")

@@ -67,9 +67,9 @@ async def test_cli_sets_a_valid_time_to_live(start, terminal):
     for ttl in (0, -1, True, 1.5, "1h", 10**30):
         assert "ttl_seconds" in error_text(await create(world, TOKEN, ttl_seconds=ttl), 400)
     for ttl in ("90", "0d", "soon", ""):
-        assert (await kn("token", "create", "ci", "--ttl", ttl))[0] == 2
+        assert (await kn("token", "create", "ci", "--all-tenants", "--ttl", ttl))[0] == 2
 
-    await kn("token", "create", "ci", "--ttl", "2d")
+    await kn("token", "create", "ci", "--all-tenants", "--ttl", "2d")
 
     (_, row) = (await kn("token", "ls"))[1].splitlines()
     assert (world.clock() + datetime.timedelta(days=2)).isoformat(timespec="seconds") in row

@@ -47,7 +47,9 @@ async def test_example_and_guide_work_with_one_token(tmp_path, monkeypatch, caps
         url = f"http://127.0.0.1:{port}/outcomes"
         keys = {"outcomeCallbackUri": url, "outcomeCallbackKey": KEY, "functionSharedSources": "chain"}
         async with platform(tmp_path, **keys) as session:
-            created = await Terminal(capsys)("token create backend --permissions deploy --ttl 90d")
+            created = await Terminal(capsys)(
+                "token create backend --all-tenants --permissions deploy --ttl 90d"
+            )
             installed.place["env"] |= {
                 "KN_LAMBDA_SERVER": session.addresses.service,
                 "KN_LAMBDA_TOKEN": created.out,

@@ -335,7 +335,7 @@ def continue_work(new, token):
 
     (failed,) = new.wait_for_runs("worker", "failed")
     new.kn("rollback worker 2 --yes")
-    new.kn("dlq replay --yes")
+    new.kn("dlq replay --all-tenants --yes")
     eventually(lambda: new.get(f"/runs/{failed}")["state"], until=lambda state: state == "succeeded")
 
     new.kn("deploy shop --stage staging")  # Rebuilds the unchanged code with the new runtime wrapper.
