@@ -443,13 +443,19 @@ def _is_compiled(code: Code, path: str, function: str) -> bool:
 
 
 def _runnable_entry(code: Code, entry: str, handler: str) -> str:
-    """Return the entry file, or the output of the project's build if no other file can run."""
+    """Return the entry file, or the output of the project's build if the file is its source or cannot run."""
     generated = nodejs_build_scripts.generated_entry(code, handler)
     if not generated or not entry:
         return generated or entry
     is_handler = handler_files.may_export(code, entry)
+    is_source = (
+        "/" in generated
+        and _stem(entry) == _stem(generated)
+        and not nodejs_build_scripts.imports_build_output(code, entry)
+    )
     is_runnable = (
         is_handler
+        and not is_source
         and not nodejs_build_scripts.is_build_tool(code, entry)
         and typescript.is_loadable(code, entry)
     )

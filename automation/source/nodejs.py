@@ -34,6 +34,7 @@ from automation.source.nodejs_build_scripts import (
     build_script_name,
     imports_build_output,
     lacks_compiler,
+    list_unbuilt_packages,
     server_build_script,
     uses_development_packages,
 )
@@ -146,15 +147,20 @@ def generate_files(
             compilation,
             metadata=needs_decorator_metadata(repository or code),
         )
-    if needs_build:
+    # The compiler finds the sources of shared packages by itself.
+    shared = list_unbuilt_packages(repository, folder) if folder and compilation is Compilation.NONE else []
+    if needs_build or shared:
         dev_packages = project_packages_for(development=True)
-        if lacks_compiler(code, locked=bool(dev_packages and dev_packages.lock)):
+        if needs_build and lacks_compiler(code, locked=bool(dev_packages and dev_packages.lock)):
             raise InvalidManifest(
                 f"the {build_script_name(code)} script in package.json runs tsc, but no dependency provides "
-                f"it; run "
-                "`npm install --save-dev typescript`"
+                "it; run `npm install --save-dev typescript`"
             )
-        build_stage = _build_script_stage(tools, entry, dev_packages, root.linked, folder, script)
+        linked = [replace(each, development=each.place in dict(shared)) for each in root.linked]
+        dev_packages = replace(dev_packages, member="") if dev_packages and shared else dev_packages
+        build_stage = _build_script_stage(
+            tools, entry, dev_packages, linked, folder, script if needs_build else "", shared
+        )
     text = dockerfile(tools, handler, packages, build_stage, folder, root.linked)
     return handler, {**manifests, "Dockerfile": text.encode()}
 
@@ -258,8 +264,12 @@ def _build_script_stage(
     linked: Sequence[Packages],
     folder: str,
     script: str,
+    shared: Sequence[tuple[str, str]],
 ) -> str:
-    """Return the stage that runs the project's build script. Development packages stay in it."""
+    """Return the stage that runs the build scripts of shared packages, and then the project's, if any.
+
+    Development packages stay in it.
+    """
     effective = packages or Packages(folders=())
     steps = "".join(_install_steps(packages, linked, tools, _COPY_CODE))
     # In a workspace, packages are also installed in the top folder.
@@ -269,11 +279,16 @@ def _build_script_stage(
         for path in project.folders
     ]
     remove = "".join(f' && rm -rf "{path}"' for path in installed)
-    require_match("script", script, _SCRIPT)
+    run = f"{_tool_command(effective, _mirror(tools))} run"
+    shared_steps = "".join(
+        f"RUN cd code/{require_match('folder', place, FOLDER)} && {run} "
+        f"{require_match('script', name, _SCRIPT)}\n"
+        for place, name in shared
+    )
+    own = f"{run} {require_match('script', script, _SCRIPT)} && " if script else ""
     return (
-        f"{_stage_header(tools)}{steps}{_prepare_step(effective)}"
-        f"RUN cd {posixpath.normpath(f'code/{folder}')} && {_tool_command(effective, _mirror(tools))} run "
-        f"{script} && "
+        f"{_stage_header(tools)}{steps}{_prepare_step(effective)}{shared_steps}"
+        f"RUN cd {posixpath.normpath(f'code/{folder}')} && {own}"
         f"(ls -d {require_match('entry', _stem(entry), HANDLER)}* > /dev/null || "
         f"(echo 'error: the script {script} has not written {entry}' && exit 1)){remove}\n"
     )

@@ -1,9 +1,10 @@
-"""Finds the handler file that a JavaScript project's build script generates."""
+"""Finds the files that the build scripts of a JavaScript project have yet to generate."""
 
 import posixpath
 import re
 from collections.abc import Mapping
-from typing import Final
+from graphlib import CycleError, TopologicalSorter
+from typing import Any, Final
 
 from automation.source.code import Code, as_code
 from automation.source.handler_files import (
@@ -15,10 +16,11 @@ from automation.source.handler_files import (
     resolve_script,
 )
 from automation.source.manifest_files import read_package_json
-from automation.source.nodejs_project import DEPENDENCY_GROUPS, LOCKS
+from automation.source.nodejs_project import DEPENDENCY_GROUPS, FOLDER, LOCKS
 from automation.source.typescript import IMPORT
 from kn_common.uploads.build_scripts import find_build_script, find_server_build_script
 
+_MAX_FOLLOWED_FILES: Final = 100
 _PLAIN_TSC: Final = re.compile(r"(?:(?:rm|rimraf)\s[^&;|]*&&\s*)?tsc\s*")
 _OUTPUT: Final = re.compile(r'"outDir"\s*:\s*"([^"]+)"')
 
@@ -26,15 +28,19 @@ _OUTPUT: Final = re.compile(r'"outDir"\s*:\s*"([^"]+)"')
 def generated_entry(code: Mapping[str, bytes], handler: str = "") -> str:
     """Return the handler file that the project's build script generates, or "" if there is none.
 
-    That is `main` of package.json, or a configured handler's module in a folder that does not exist yet.
+    That is `main` of package.json, or a configured handler's module in a folder without scripts.
     """
     if not has_build(code):
         return ""
     module = handler.rpartition(".")[0]
     path = (module if "/" in module else module.replace(".", "/")) or package_main(code)
-    top, _, inner = path.partition("/")
-    # If the configured handler's folder exists, the handler name is wrong.
-    is_wrong = module and (not inner or any(file.startswith(f"{top}/") for file in code))
+    # Among other scripts, a missing handler is mistyped, unless the project names it as output.
+    is_wrong = (
+        module
+        and _has_scripts(as_code(code), posixpath.dirname(path))
+        and posixpath.splitext(package_main(code))[0] != path
+        and f"{path}." not in _build_script(code)
+    )
     if (
         not path
         or is_wrong
@@ -79,26 +85,66 @@ def is_library(code: Code, path: str, entry: str) -> bool:
 
 
 def imports_build_output(code: Mapping[str, bytes], entry: str) -> bool:
-    """Return whether a JavaScript entry file imports the output of the build script.
+    """Return whether a JavaScript entry file imports the output of the build script, directly or not.
 
-    That is the project's main file, or a file in a folder that does not exist yet.
+    That is the project's main file, or a missing file in a folder without scripts.
     """
     if entry.endswith(TYPESCRIPT) or not has_build(code):
         return False
-    ((_, content),) = as_code(code).scan([entry])
-    text, folder = content.decode("utf-8", "replace"), posixpath.dirname(entry)
-    names = (match[3] for match in IMPORT.finditer(text) if match[3].startswith("."))
-    paths = {posixpath.normpath(posixpath.join(folder, name)) for name in names}
-    top_level = {"..", *(path.partition("/")[0] for path in code)}
-    generated = generated_entry(code)
+    source, generated, reached = as_code(code), generated_entry(code), [entry]
+    main_names = (".", generated.partition("/")[0]) if generated else ()
+    for file in reached:
+        names = (match[3] for match in IMPORT.finditer(source.text(file)) if match[3].startswith("."))
+        for path in {posixpath.normpath(posixpath.join(posixpath.dirname(file), name)) for name in names}:
+            if script := resolve_script(code, path):
+                reached += [script] if len(reached) < _MAX_FOLLOWED_FILES and script not in reached else []
+            elif not (path in code or f"{path}.json" in code or path.startswith("..")) and (
+                path in main_names or not _has_scripts(source, posixpath.dirname(path))
+            ):
+                return True
+    return False
 
-    def is_generated(path: str) -> bool:
-        top, inner, _ = path.partition("/")
-        if path == ".":
-            return bool(generated)
-        return top not in top_level and bool(inner or top == generated.partition("/")[0])
 
-    return any(is_generated(path) for path in paths if not resolve_script(code, path))
+def list_unbuilt_packages(repository: Mapping[str, bytes], folder: str) -> list[tuple[str, str]]:
+    """Return the folder and the script of each shared package that lacks its output, dependencies first."""
+    source, unbuilt = as_code(repository), dict[str, dict[str, Any]]()
+    for place in sorted(
+        path.removesuffix("/package.json") for path in source if path.endswith("/package.json")
+    ):
+        if f"{folder}/".startswith(f"{place}/") or place.startswith(f"{folder}/") or "node_modules" in place:
+            continue
+        package = read_package_json(source, f"{place}/package.json")
+        exported = re.findall(r"'([^'*]+\.[cm]?js)'", str(package.get("exports")))
+        outputs = [posixpath.normpath(f"{place}/{path}") for path in (package.get("main"), *exported) if path]
+        is_missing = outputs and not any(resolve_script(source, path) for path in outputs)
+        # Of the workspace's other members, only the manifests are uploaded.
+        if (
+            is_missing
+            and find_build_script(package)
+            and _has_scripts(source, place)
+            and FOLDER.fullmatch(place)
+        ):
+            unbuilt[place] = package
+    places = {str(package.get("name")): place for place, package in unbuilt.items()}
+    graph = {
+        place: [
+            places[name]
+            for group in map(package.get, DEPENDENCY_GROUPS)
+            for name in (group if isinstance(group, dict) else ())
+            if name in places
+        ]
+        for place, package in unbuilt.items()
+    }
+    try:
+        return [
+            (place, find_build_script(unbuilt[place])) for place in TopologicalSorter(graph).static_order()
+        ]
+    except CycleError:
+        return [(place, find_build_script(package)) for place, package in unbuilt.items()]
+
+
+def _has_scripts(code: Code, folder: str) -> bool:
+    return not folder or any(path.endswith(SCRIPTS) for path in code.list_under(folder))
 
 
 def _tsc_writes_elsewhere(code: Mapping[str, bytes], path: str) -> bool:

@@ -32,7 +32,7 @@ from kn_lambda.project.package_json import (
     workspace_members,
     workspace_patterns,
 )
-from kn_lambda.project.parent_imports import find_parent_imports
+from kn_lambda.project.parent_imports import find_parent_imports, list_typescript_settings
 from kn_lambda.project.project_files import Contents, collect_contents
 
 _PYTHON_MANIFESTS: Final = ("pyproject.toml", "requirements.txt", "Pipfile")
@@ -122,6 +122,10 @@ def find_dependencies(folder: Path, files: Iterable[Path] = ()) -> MonorepoDepen
         dependencies.files += [
             file for item in needs for file in item.files if file not in dependencies.files
         ]
+    # The build scripts of shared packages need these.
+    settings = [file for package in dependencies.packages for file in list_typescript_settings(package)]
+    inherited = [file for file in settings if not any(map(file.is_relative_to, dependencies.packages))]
+    dependencies.files = list(dict.fromkeys([*dependencies.files, *_select_files(repository, inherited)]))
     return dependencies
 
 

@@ -149,6 +149,11 @@ class _TsConfig:
         return [*candidates, *([self.base / name] if self.base else [])]
 
 
+def list_typescript_settings(package: Path) -> Sequence[Path]:
+    """Return a package's tsconfig.json, and the files that it extends."""
+    return _read_tsconfig(package / _TSCONFIG).files
+
+
 def _read_tsconfig(path: Path, seen: Sequence[Path] = ()) -> _TsConfig:
     """Return the settings of a tsconfig.json and of the readable files that it extends."""
     try:

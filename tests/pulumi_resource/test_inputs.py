@@ -17,7 +17,7 @@ from kn_lambda.pulumi import Function, Provider
 from kn_lambda.pulumi.connection import CONFIG_KEYS, check_config
 from kn_lambda.pulumi.declarations import Declaration, SharedDeclarations
 from kn_lambda.pulumi.embedded import provider_factory
-from kn_lambda.pulumi.inputs import INPUT_TYPES, compare
+from kn_lambda.pulumi.inputs import CONFIRM_TARGET, INPUT_TYPES, compare
 from kn_lambda.pulumi.provider import FunctionProvider
 from kn_lambda.pulumi.resources import FUNCTION_TYPE
 from kn_lambda.pulumi.secret_variables import SecretVariables
@@ -179,7 +179,8 @@ def test_schema_classes_and_guide_agree():
 
     function, reference = SCHEMA["resources"][FUNCTION_TYPE], read_page("reference/pulumi.md")
 
-    assert set(function["inputProperties"]) == set(INPUT_TYPES) == keywords(Function)
+    assert set(function["inputProperties"]) == {*INPUT_TYPES, CONFIRM_TARGET}
+    assert snake_case(function["inputProperties"]) == keywords(Function)
     assert snake_case(function["properties"]) == set(Function.__annotations__)
     assert (
         set(SCHEMA["config"]["variables"]) == set(SCHEMA["provider"]["inputProperties"]) == set(CONFIG_KEYS)
@@ -187,7 +188,7 @@ def test_schema_classes_and_guide_agree():
     assert snake_case(CONFIG_KEYS) == keywords(Provider)
     assert first_cells(section(reference, "## Inputs and outputs")) == {
         "id",
-        *INPUT_TYPES,
+        *keywords(Function),
         *Function.__annotations__,
     }
     assert first_cells(section(reference, "## Provider configuration")) == {

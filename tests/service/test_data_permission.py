@@ -184,7 +184,9 @@ async def test_operator_sees_no_data_while_handling_dead_letters(world):
     pages = [f"/console/dead-letters/{action}?letter={world.letter}" for action in ("replay", "purge")]
     assert await paths_exposing(world, "operator", [*pages, f"{PAGE}/retry", "/api/dlq"]) == []
     for action in ("replay", "purge"):
-        response = await operator.post(f"/api/dlq/{action}", json={"confirm": True} if action == "purge" else {})
+        response = await operator.post(
+            f"/api/dlq/{action}", json={"confirm": True} if action == "purge" else {}
+        )
         assert (response.status_code, MAIL in response.text) == (200, False)
 
 

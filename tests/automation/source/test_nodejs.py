@@ -197,16 +197,19 @@ OF_THE_BUILD = "rm -rf dist && node --no-warnings ./build.js --minify"
 
 @cases(
     built_at_home=(compiled({"dist/index.js": PLAIN}), "", "dist/index.js"),
-    a_handler_elsewhere=(compiled({"index.js": PLAIN}), "", "index.js"),
+    a_handler_elsewhere=(compiled({"handler.js": PLAIN}), "", "handler.js"),
     the_build_itself=(compiled({"build.js": "require('esbuild')"}), "", "dist/index.js"),
     its_script=(compiled({"build.js": JS}, scripts={"build": "node build.js"}), "", "dist/index.js"),
     with_options=(compiled({"build.js": JS}, scripts={"build": OF_THE_BUILD}), "", "dist/index.js"),
-    typescript_that_runs=(compiled({"index.ts": PLAIN}), "", "index.ts"),
+    its_source=(compiled({"index.ts": PLAIN}), "", "dist/index.js"),
     typescript_that_does_not=(compiled({"index.ts": ENUM}), "", "dist/index.js"),
     beside_a_library=(compiled(BESIDE_A_LIBRARY), "", "handler.ts"),
     passed_on=(compiled(PASSED_ON), "", "dist/index.js"),
     another_language=(compiled({"main.py": "def handler(event): ..."}), "", "main.py"),
     named=(compiled({"src/a.ts": PLAIN}), "dist/a.sell", "dist/a.js"),
+    empty_folder=(compiled({"src/a.ts": PLAIN, "dist/.gitkeep": ""}), "dist/a.sell", "dist/a.js"),
+    named_main=(compiled(main="app.js", scripts={"build": "node build.js"}), "app.sell", "app.js"),
+    named_output=(compiled(scripts={"build": "esbuild src --outfile=app.js"}), "app.sell", "app.js"),
     function_named=(compiled({"src/a.ts": PLAIN}), "sell", "dist/index.js"),
     its_own_dockerfile=(compiled({"Dockerfile": "FROM node", "src/a.ts": ""}), "", "Dockerfile"),
     written_beside=(compiled({"index.ts": ENUM, "tsconfig.json": "{}"}, main="index.js"), "", "index.js"),
@@ -223,11 +226,12 @@ def test_rejects_misspelled_handler_before_build(named):
 
 
 @cases(
-    *((path, True) for path in (".", "./dist", "./dist/tea.js")),
+    *((path, True) for path in (".", "./dist", "./dist/tea.js", "./src/generated/a", "./src/indirect")),
     *((path, False) for path in ("./src/tea", "./src/mine", "./settings", "../dist/index.js", "tea")),
 )
 def test_runs_build_when_handler_imports_output(imported, builds):
-    build_context = context(compiled({"handler.js": f"require('{imported}');\n{JS}", "src/tea.js": ""}), SLIM)
+    files = {"src/tea.js": "require('./tea')", "src/indirect.js": "require('../dist/a')", "dist/.gitkeep": ""}
+    build_context = context(compiled(files | {"handler.js": f"require('{imported}');\n{JS}"}), SLIM)
     assert (build_context.handler, "run build" in build_context.dockerfile) == ("handler.handler", builds)
 
 

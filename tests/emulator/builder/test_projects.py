@@ -142,6 +142,26 @@ def test_javascript_with_shared_code_installs_packages_once(builder, registry, m
 
 
 @pytest.mark.long
+def test_shared_packages_without_output_are_built_in_order(builder, registry):
+    def shared(name, needed, **fields):
+        manifest = {"name": name, "version": "1.0.0", "scripts": {"build": "node build.js"}, **fields}
+        source = (
+            f"fs.mkdirSync('dist'); fs.writeFileSync('dist/index.js', `exports.word = '${{word}} {name}'`)"
+        )
+        return {
+            f"{name}/package.json": json.dumps(manifest | {"devDependencies": {needed: "1.0.0"}}),
+            f"{name}/build.js": f"const fs = require('fs'), {{ word }} = require('{needed}'); {source}",
+        }
+
+    files = package(workspaces=["orders", "a", "b"]) | {".funcfolder": "orders"}
+    files |= shared("a", "b", main="dist") | shared("b", "greeting", exports={".": "./dist/index.js"})
+    files["orders/package.json"] = '{"dependencies": {"a": "*"}}'
+    files["orders/parser.js"] = "exports.handler = () => [require('a').word]"
+    image = builder.build_image(context(builder, files, mirror=registry.mirror("nodejs")))
+    assert invoke_image(image) == ["hello b a"]
+
+
+@pytest.mark.long
 def test_build_script_must_write_main(builder, registry):
     def context_with_main(main):
         files = package(main=main, scripts={"build": "node build.js"}, devDependencies={"greeting": "1.0.0"})
