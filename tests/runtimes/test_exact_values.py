@@ -1,11 +1,14 @@
 """Tests that a value which a language's own JSON would change arrives whole, or fails the invocation."""
 
+import base64
 import json
 
 import pytest
 
 from tests.runtimes.conftest import only
-from tests.runtimes.process import INVALID, PERMANENT
+from tests.runtimes.parity_cases import AS_STRUCTURED, STRUCTURED
+from tests.runtimes.process import EVENT, INVALID, JSON, PERMANENT
+from tests.runtimes.test_web_routes import CUSTOM_SERVER
 
 WEI = 1234567890123456789
 
@@ -135,6 +138,16 @@ def test_go_rejects_an_unpaired_surrogate_only_if_the_handler_gets_it(go):
 def test_javascript_has_a_bigint_for_a_large_integer(common, expression, result):
     function = common({"parser.js": "exports.handler = (event) => eval(event.expression);"})
     assert function.send({"expression": expression, "wei": WEI, "safe": 2**53 - 1}).result == result
+
+
+@only("python", "nodejs")
+def test_web_application_gets_the_digits_of_fractions(run):
+    function, data = run("own_server", **CUSTOM_SERVER), '{"data":[12345678901234567.89,1.10,"}\\"é,:"]}'
+    encoded = base64.b64encode(data.encode()).decode()
+    assert function.request("POST", "/", data.encode(), EVENT | JSON).result[2] == data
+    for members in (f'"data" : {data} , "x": 1', f'"data": null, "data_base64": "{encoded}"'):
+        body = f"{json.dumps(STRUCTURED)[:-1]}, {members}}}".encode()
+        assert function.request("POST", "/", body, {"content-type": AS_STRUCTURED}).result[2] == data
 
 
 POOL = """

@@ -10,7 +10,7 @@ import pytest
 from components.manifests.function import OWN_PATHS, OWN_SERVER, WEB
 from runtimes.python.wrapper.own_server import assign_port
 from tests.runtimes.conftest import only, side_by_side
-from tests.runtimes.process import JSON
+from tests.runtimes.process import EVENT, JSON
 from tests.waiting import eventually
 
 INTERFACES = {
@@ -113,7 +113,7 @@ def test_streams_end_on_disconnect_or_error(web):
 @pytest.mark.parametrize(
     ("data", "status", "part", "wanted"),
     [
-        ([1, 2], 200, "result", {"statusCode": 200, "body": ["POST", "/", "", "[1,2]", "t.parser.start"]}),
+        ([1, 2], 200, "result", {"statusCode": 200, "body": ["POST", "/", "", "[1, 2]", "t.parser.start"]}),
         (None, 200, "result", {"statusCode": 200, "body": ["POST", "/", "", "{}", "t.parser.start"]}),
         (201, 200, "result", {"statusCode": 201, "body": "so"}),
         (405, 422, "error", {"code": "RUNTIME_ERROR", "retryable": False}),
@@ -147,7 +147,8 @@ def test_custom_server_gets_requests_and_events(run):
         response = connection.getresponse()
         assert json.load(response) == ["POST", "/a%20b?x=1", "a=1", "shop"]
         assert response.headers.get_all("set-cookie") == ["a=1", "b=2"]
-    assert function.send({"a": 1}).data["result"]["body"][:3] == ["POST", "/", '{"a":1}']
+    event = function.request("POST", "/", b'{"a":1}', EVENT | JSON)
+    assert event.result[:3] == ["POST", "/", '{"a":1}']
     assert function.request("GET", "/fail").status == 502
     assert logged(function, "/fail", 502)["level"] == "error"
     assert count_invocations(function) == [2, 1]

@@ -61,11 +61,11 @@ func adaptApplication(application http.Handler) function {
 		if c.exchange != nil {
 			return func() (any, error) { return nil, c.exchange.serve(application, c) }, nil
 		}
-		var data bytes.Buffer
-		if err := json.Compact(&data, c.event.data); err != nil {
+		var data json.RawMessage
+		if err := json.Unmarshal(c.event.data, &data); err != nil {
 			return nil, notJSON(err)
 		}
-		request, recorder := requestFromEvent(c.event, data.Bytes()), httptest.NewRecorder()
+		request, recorder := requestFromEvent(c.event, data), httptest.NewRecorder()
 		request.writer = recorder
 		return func() (any, error) {
 			if err := newExchange(request).serve(application, c); err != nil {

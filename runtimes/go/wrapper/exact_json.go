@@ -4,6 +4,7 @@ package wrapper
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"reflect"
@@ -34,21 +35,23 @@ func unmarshalExactly(data []byte, target any) error {
 	return errorOrReplacement(err, data, target)
 }
 
-// hasLongInteger reports whether JSON may have an integer of 16 digits or more. One of every 16 bytes is then a digit.
+// hasLongInteger reports whether JSON may have an integer of 16 digits or more. It skips eight bytes at a time,
+// unless all of them are in the range from 0x30 to 0x3f.
 func hasLongInteger(data []byte) bool {
 	isDigit := func(index int) bool { return index >= 0 && index < len(data) && data[index]-'0' <= 9 }
-	for index := 15; index < len(data); index += 16 {
-		if !isDigit(index) {
+	for index := 0; index+8 <= len(data); index += 8 {
+		if binary.LittleEndian.Uint64(data[index:])&0xf0f0f0f0f0f0f0f0 != 0x3030303030303030 {
 			continue
 		}
-		start := index
+		start, end := index+1, index+1 // the first byte may be a colon
 		for isDigit(start - 1) {
 			start--
 		}
-		for isDigit(index) {
-			index++
+		for isDigit(end) {
+			end++
 		}
-		if index-start >= 16 && (start == 0 || strings.IndexByte(":,[- \t\r\n", data[start-1]) >= 0) {
+		index = max(index, end-8)
+		if end-start >= 16 && (start == 0 || strings.IndexByte(":,[- \t\r\n", data[start-1]) >= 0) {
 			return true
 		}
 	}
@@ -101,7 +104,7 @@ func errorOrReplacement(err error, data []byte, target any) error {
 	if err != nil || !bytes.Contains(data, []byte(`\ud`)) && !bytes.Contains(data, []byte(`\uD`)) {
 		return err
 	}
-	if decoded, _ := toJSON(target); !bytes.ContainsRune(decoded, '\uFFFD') {
+	if decoded, _ := toJSON(target); !bytes.Contains(decoded, []byte("\uFFFD")) {
 		return nil
 	}
 	for _, match := range escapes.FindAllSubmatch(data, -1) {

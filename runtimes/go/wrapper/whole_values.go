@@ -30,7 +30,7 @@ var (
 // toWholeJSON encodes a result or an event, or reports that it would lose content.
 func toWholeJSON(value any) ([]byte, error) {
 	encoded, err := toJSON(value) // first, because it rejects cycles
-	hasReplacement := bytes.Contains(encoded, []byte(`\ufffd`)) || bytes.ContainsRune(encoded, '\uFFFD')
+	hasReplacement := bytes.Contains(encoded, []byte(`\ufffd`)) || bytes.Contains(encoded, []byte("\uFFFD"))
 	if err != nil || !hasReplacement && isWhole(value) {
 		return encoded, err
 	}

@@ -11,6 +11,7 @@ const { duplexPair } = require('node:stream');
 const { buffer } = require('node:stream/consumers');
 const { setImmediate: nextTurn, setTimeout: sleep } = require('node:timers/promises');
 const { UNKNOWN_ADDRESS, reportClient } = require('./clients');
+const { JsonText } = require('./data_texts');
 const { parse, stringifyAsSent } = require('./exact_json');
 const fetchHandlers = require('./fetch_handlers');
 const { isText } = require('./function_urls');
@@ -176,7 +177,7 @@ async function sendEventRequest(connection, data, event) {
   headers['x-forwarded-for'] = UNKNOWN_ADDRESS; // the sender of an event must not pass for localhost
   for (const name of ATTRIBUTES) if (event[name]) headers[`ce-${name}`] = quote(event[name]);
   const request = http.request({ method: 'POST', headers, createConnection: () => connection });
-  request.on('error', () => {}).end(isBytes ? data : stringifyAsSent(data));
+  request.on('error', () => {}).end(isBytes ? data : data instanceof JsonText ? data.text : stringifyAsSent(data));
   const [response] = await once(request, 'response');
   const { statusCode, headers: { 'content-type': type } } = response;
   const body = await buffer(response);

@@ -272,4 +272,4 @@ function isRecord(value) {
   return value !== null && typeof value === 'object' && !Array.isArray(value);
 }
 
-module.exports = { ATTRIBUTES, DIRECT_SOURCE, DIRECT_TYPE, InvalidEvent, START_TYPE, decode, describeRejected, isForm, unquote };
+module.exports = { ATTRIBUTES, DIRECT_SOURCE, DIRECT_TYPE, INVOKE_PREFIX, InvalidEvent, START_TYPE, decode, describeRejected, isForm, unquote };

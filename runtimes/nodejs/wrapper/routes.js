@@ -44,8 +44,8 @@ class App {
     const message = 'a handler timed out and cannot be stopped; exiting so that the instance is replaced';
     this.invoker = new Invoker(handler, settings, () => this.#fail(message));
     this.metrics.countCrashes(this.invoker.crashedCount);
-    const isMixed = settings.handlerEvent === 'mixed' && !handler.isApplication;
-    this.#createEvent = isMixed ? require('./mixed_events').createEventFactory(handler.call) : dataOf;
+    if (handler.isApplication) this.#createEvent = require('./data_texts').restoreText;
+    else this.#createEvent = settings.handlerEvent === 'mixed' ? require('./mixed_events').createEventFactory(handler.call) : dataOf;
   }
 
   /** Start the watchdog and the scan for pending connections. */
@@ -153,7 +153,7 @@ class App {
 
   #invoke(request, invocation, remainingMs, send) {
     const context = this.createContext(request.headers, invocation, this.metrics.begin());
-    this.invoker.call(this.#createEvent(invocation), context, remainingMs, request.caller, (rawOutcome) => {
+    this.invoker.call(this.#createEvent(invocation, request), context, remainingMs, request.caller, (rawOutcome) => {
       const outcome = enforceSizeLimit(context, rawOutcome);
       this.recorder?.add(request, invocation.data, context, outcome);
       this.measure(context, this.#verifier ? durable.readRunOutcome(outcome) : outcome);

@@ -23,8 +23,8 @@ Modules, lowest layer first:
   `main`.
 
 HTTP functions add `exchanges` (streamed responses), `function_urls` (AWS event format), `wsgi`, `asgi`,
-`applications` (adapters for both), `own_server` (Procfile servers), `response_headers` (cookies and
-preflights) and `web_routes`. `install_packages` and `precompile` run during the image build.
+`applications` (adapters for both) with `data_texts`, `own_server` (Procfile servers), `response_headers`
+(cookies and preflights) and `web_routes`. `install_packages` and `precompile` run during the image build.
 
 Imports are relative, so that the package works under any name. Heavy modules (asyncio, http.server, email,
 uuid) are imported lazily to keep cold starts fast.

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from . import wsgi
 from .clients import UNKNOWN_ADDRESS
 from .context import Context
+from .data_texts import JsonText
 from .exchanges import Exchange
 from .function_urls import is_text
 from .handlers import Handler, read_signature
@@ -107,7 +108,9 @@ async def _await_then(running: Awaitable[None], result: Callable[[], Any]) -> An
 
 def _request_from_event(data: Any, context: Context) -> Request:
     event = context.event
-    if isinstance(data, bytes):
+    if isinstance(data, JsonText):
+        content_type, body = "application/json", bytes(data)
+    elif isinstance(data, bytes):
         content_type, body = "application/octet-stream", data
     else:
         content_type, body = (

@@ -147,9 +147,12 @@ class App:
         def on_late(outcome: Outcome) -> None:
             connection.respond_early(self._complete(request, invocation, context, outcome))
 
-        outcome = self.invoker.call(
-            invocation.data, context, on_late, connection.is_gone, within_seconds=remaining
-        )
+        data = invocation.data
+        if self.handler.is_application:
+            from .data_texts import restore_text  # Imported lazily.
+
+            data = restore_text(request, invocation)
+        outcome = self.invoker.call(data, context, on_late, connection.is_gone, within_seconds=remaining)
         return None if outcome is None else self._complete(request, invocation, context, outcome)
 
     def _handle_non_run_event(
