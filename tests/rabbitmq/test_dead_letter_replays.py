@@ -17,7 +17,7 @@ ADDED = ("knativeerrorcode", "knativeerrordest", "knativeerrordata")
 
 def test_replay_changes_only_replay_count(start, taker):
     sink = start()
-    sink.store(id="e-1")
+    sink.store(id="e-1", subject="Q1%25202026.pdf")
 
     report = sink.api_request(
         "POST", "/api/dlq/replay", json={"filter": "category=transient", "maxAge": "24h"}
@@ -28,6 +28,7 @@ def test_replay_changes_only_replay_count(start, taker):
     assert event.routing_key == LETTER["ce-type"]
     assert event.body == b"<not-json>\xff"
     assert event.headers["ce-id"] == "e-1"
+    assert event.headers["ce-subject"] == "Q1%25202026.pdf", "Knative copies it into a header as it is"
     assert event.headers["ce-source"] == LETTER["ce-source"]
     assert event.headers["ce-replaycount"] == "1"
     assert event.content_type == LETTER["content-type"]

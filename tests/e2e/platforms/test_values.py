@@ -183,7 +183,7 @@ def check_values(url, token, outcomes):
     def replay():
         headers = {"Authorization": f"Bearer {token}"}
         response = urllib3.request(
-            "POST", f"{url}/api/dlq/replay", json={"force": True, "count": 100}, headers=headers
+            "POST", f"{url}/api/dlq/replay", json={"force": True, "count": 100}, headers=headers, timeout=60
         )
         return response.json()["replayed"]
 
