@@ -132,10 +132,12 @@ def _find_contradictions(settings: Settings, tenant_id: str) -> Iterator[str]:
 def _check_file_name(service: Service, output: Output, path: Path, tenant_id: str) -> Iterator[str]:
     """Yield a doubt if a file for another stage goes to production, or the reverse."""
     stage = stages.stage_of(tenant_id)
-    words = re.findall(r"[a-z0-9]+", (path.parent.name if path.name == ".env" else path.name).lower())
+    words = "-".join(re.findall(r"[a-z0-9]+", path.name.lower()))
+    # A project's folder may have any word in its name, as in load-test/.env.
+    folder = path.parent.name.lower() if path.name == ".env" else ""
 
     def find_in_name(names: Iterable[str]) -> str:
-        return next((name for name in names if f"-{name}-" in f"-{'-'.join(words)}-"), "")
+        return next((name for name in names if name == folder or f"-{name}-" in f"-{words}-"), "")
 
     if find_in_name([stage] if stage else _PRODUCTION_WORDS):
         return

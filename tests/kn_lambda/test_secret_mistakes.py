@@ -85,7 +85,10 @@ def test_partly_read_file_gets_a_warning(offset, expected, monkeypatch):
     ("eu-1.env", "", "`eu-1` in its name"),
     ("staging/.env", "", "`staging` in its name"),
     ("production.env", "--stage staging", "`production` in its name, but this command acts on staging"),
-    *((name, "", "") for name in (".env", "prod.env", ".env.production.local", "latest.env")),
+    *(
+        (name, "", "")
+        for name in (".env", "prod.env", ".env.production.local", "latest.env", "load-test/.env")
+    ),
     ("staging.env", "--stage eu-1", ""),
 )
 def test_import_compares_the_file_name_with_the_stage(name, flags, warning, cli):
