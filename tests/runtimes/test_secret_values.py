@@ -1,4 +1,4 @@
-"""The values of secrets are removed from errors, and from nothing else."""
+"""The values of secrets are removed from errors and logs, and from nothing else."""
 
 import json
 from urllib.parse import quote_plus
@@ -101,3 +101,85 @@ def test_logger_of_fatal_errors_has_no_secret(function):
     function.send({"log": f"dial {SECRETS['RPC_URL']}"})
 
     assert function.wait_for_record(message="dial [redacted]")
+
+
+PRINTING = {
+    "python": {
+        "parser.py": """
+import logging, os, subprocess, sys, traceback
+VALUE = os.environ["RPC_URL"]
+print("loading", VALUE)
+
+def handler(event):
+    print("printed", VALUE, {"special": os.environ["SPECIAL"]}, os.environ["LINES"])
+    for character in f"parts {VALUE}\\n":
+        print(character, end="", file=sys.stderr, flush=True)
+    sys.stdout.buffer.write(f"binary {VALUE}\\n".encode())
+    traceback.print_exception(OSError(VALUE))
+    logging.info("logged %s", VALUE, extra={"url": VALUE, "nested": {"urls": [VALUE]}})
+    subprocess.run(["sh", "-c", "echo child $RPC_URL; echo $RPC_URL >&2"])
+    return subprocess.check_output(["printenv", "RPC_URL"], text=True).strip()
+"""
+    },
+    "nodejs": {
+        "parser.js": """
+const VALUE = process.env.RPC_URL;
+console.log('loading', VALUE);
+exports.handler = async (event, context) => {
+  console.log('printed', VALUE, { special: process.env.SPECIAL }, process.env.LINES);
+  for (const character of `parts ${VALUE}\\n`) process.stderr.write(character);
+  await new Promise((resolve) => process.stdout.write(Buffer.from(`binary ${VALUE}\\n`), resolve));
+  console.error(new Error(VALUE));
+  context.logger.info(`logged ${VALUE}`, { url: VALUE, nested: { urls: [VALUE] } });
+  console.log(String(require('node:child_process').execSync('echo child $RPC_URL; echo $RPC_URL >&2')));
+  return VALUE;
+};
+"""
+    },
+    "go": {
+        "go.mod": "module parser\n",
+        "parser.go": """
+package parser
+
+import ("fmt"; "log/slog"; "os"; "os/exec")
+
+var value, captured = os.Getenv("RPC_URL"), os.Stdout
+
+func Handler(map[string]string) (string, error) {
+	fmt.Fprintln(captured, "loading", value)
+	fmt.Printf("printed %s %q %s\\n", value, os.Getenv("SPECIAL"), os.Getenv("LINES"))
+	for _, character := range "parts " + value + "\\n" {
+		fmt.Fprint(os.Stderr, string(character))
+	}
+	os.Stdout.Write([]byte("binary " + value + "\\n"))
+	slog.Info("logged "+value, "url", value, "nested", map[string][]string{"urls": {value}})
+	child := exec.Command("/bin/sh", "-c", "echo child $RPC_URL; echo $RPC_URL >&2")
+	child.Stdout, child.Stderr = os.Stdout, os.Stderr
+	return value, child.Run()
+}
+""",
+    },
+}
+
+
+def test_output_has_no_secret(run, language):
+    function = run(PRINTING[language], **ENV)
+
+    assert function.send({}).result == SECRETS["RPC_URL"]
+    record = function.wait_for_record(message="logged [redacted]")
+    function.stop()
+
+    assert (record["url"], record["nested"]) == ("[redacted]", {"urls": ["[redacted]"]})
+    assert "hidden" not in str(function.lines)
+    for kind in ("loading", "printed", "parts", "binary", "child"):
+        assert f"{kind} [redacted]" in str(function.lines)
+
+
+@only("python", "nodejs")
+def test_output_of_an_own_server_has_no_secret(launch, language):
+    code = {"Procfile": "web: echo $RPC_URL; printf 'last words %s' $RPC_URL >&2; exit 3"}
+    function = launch(code, HANDLER="web:Procfile", **ENV)
+
+    assert "exited with status 3" in function.fatal_error()[1]
+    assert "last words [redacted]" in str(function.lines)
+    assert "hidden" not in str(function.lines)

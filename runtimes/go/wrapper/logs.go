@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"os"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -17,7 +16,7 @@ import (
 
 // Writes structured logs to standard output, one JSON object per line. This covers everything logged through log/slog
 // and log. A record logged with the handler's context, as by slog.InfoContext, includes the invocation's IDs. Output
-// that the handler prints directly is unchanged.
+// that the handler prints directly stays on its own lines; see redacted_output.go.
 
 const levelCritical = slog.LevelError + 4
 
@@ -63,7 +62,8 @@ func (w *writer) flushLocked() error {
 	if len(w.buffer) == 0 {
 		return nil
 	}
-	_, err := os.Stdout.Write(w.buffer)
+	flushPrinted(false)
+	_, err := logFile.Write(w.buffer)
 	w.buffer = w.buffer[:0]
 	return err
 }
@@ -131,7 +131,7 @@ func (l *logHandler) logSuccess(c *invocation, elapsed time.Duration, web *httpL
 	line = c.appendFields(line, strconv.FormatFloat(milliseconds(elapsed), 'f', -1, 64))
 	if web != nil {
 		line = appendString(append(line, `,"http":{"method":`...), web.Method)
-		line = appendString(append(line, `,"path":`...), web.Path)
+		line = appendString(append(line, `,"path":`...), redactSecrets(web.Path))
 		line = append(strconv.AppendInt(append(line, `,"status":`...), int64(web.Status), 10), '}')
 	}
 	_ = output.write(append(line, '}', '\n'), true) // a closed output must not fail an invocation
@@ -244,7 +244,7 @@ func appendAttr(line []byte, prefix string, attr slog.Attr) []byte {
 func appendValue(line []byte, value slog.Value) []byte {
 	switch value.Kind() {
 	case slog.KindString:
-		return appendString(line, value.String())
+		return appendString(line, redactSecrets(value.String()))
 	case slog.KindTime:
 		return appendString(line, value.Time().Format(time.RFC3339Nano))
 	}
@@ -253,9 +253,15 @@ func appendValue(line []byte, value slog.Value) []byte {
 		return appendString(line, redactSecrets(fmt.Sprint(err))) // fmt.Sprint also handles a nil pointer
 	}
 	if encoded, err := json.Marshal(raw); err == nil {
+		if len(secretSpellings) > 0 {
+			encoded = []byte(redactSecrets(string(encoded)))
+			if !json.Valid(encoded) { // the value was a number, or a part of the structure
+				return appendString(line, string(encoded))
+			}
+		}
 		return append(line, encoded...)
 	}
-	return appendString(line, fmt.Sprint(raw))
+	return appendString(line, redactSecrets(fmt.Sprint(raw)))
 }
 
 func levelName(level slog.Level) string {

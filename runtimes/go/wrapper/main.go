@@ -7,7 +7,7 @@
 // environment (settings.go).
 //
 // Files, from the lowest layer up: limits, settings, events (request decoding), context (per invocation), logs,
-// call_failures (error classification), handlers (signature adapters), crashes (crash isolation), results (JSON
+// redacted_output, call_failures (error classification), handlers (signature adapters), crashes (crash isolation), results (JSON
 // encoding), invoker (timeouts and concurrency), replies (response events), dead_letters (permanently rejected events),
 // publishing (emit), metrics, memory (the memory limit), tracing (spans), records (sends invocation records),
 // kept_calls (samples with event data) with masks, text_search and outgoing_requests, routes, messages (requests and
@@ -57,6 +57,7 @@ type Application struct {
 func Serve(start func(port int) (Application, error)) {
 	status := run(start)
 	output.flush()
+	flushPrinted(true)
 	os.Exit(status)
 }
 

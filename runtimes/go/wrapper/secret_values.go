@@ -3,6 +3,8 @@
 package wrapper
 
 import (
+	"cmp"
+	"encoding/json"
 	"net/url"
 	"os"
 	"regexp"
@@ -12,7 +14,7 @@ import (
 	"unicode/utf8"
 )
 
-// Removes the values of the function's secrets from the text of errors.
+// Removes the values of the function's secrets from errors and logs.
 // runtimes/python/wrapper/secret_values.py explains the rules.
 
 const minSecretCharacters = 8
@@ -35,10 +37,12 @@ func listSecretSpellings() (spellings []string) {
 			if part = strings.TrimSpace(part); utf8.RuneCountInString(part) >= minSecretCharacters {
 				quoted := strconv.Quote(part)
 				spellings = append(spellings, part, quoted[1:len(quoted)-1], url.QueryEscape(part), url.PathEscape(part))
+				encoded, _ := json.Marshal(part) // it escapes the & of a URL
+				spellings = append(spellings, string(encoded[1:len(encoded)-1]))
 			}
 		}
 	}
-	slices.SortFunc(spellings, func(a, b string) int { return len(b) - len(a) })
+	slices.SortFunc(spellings, func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) })
 	return slices.Compact(spellings)
 }
 

@@ -5,7 +5,8 @@
 const fs = require('node:fs');
 const { format } = require('node:util');
 const { isError, stackOf, formatError } = require('./error_texts');
-const { redactSecrets } = require('./secret_values');
+const redactedOutput = require('./redacted_output');
+const { HAS_SECRETS, redactSecrets } = require('./secret_values');
 const { LEVELS } = require('./settings');
 
 const RESERVED_FIELDS = new Set(['timestamp', 'level', 'message', 'logger', 'service', 'third_party_id', 'parser_id']);
@@ -29,6 +30,7 @@ function configure(settings) {
   prefix = JSON.stringify({ service, third_party_id: settings.thirdPartyId, parser_id: settings.parserId });
   prefix = prefix.slice(1, -1);
   for (const name of ['stdout', 'stderr']) makeBlocking(name);
+  if (HAS_SECRETS) redactedOutput.install();
 }
 
 /**
@@ -53,7 +55,7 @@ function makeBlocking(name) {
 function writeSuccess(context, durationMs, http) {
   if (RANK.info < threshold) return;
   const head = `{"timestamp":"${timestamp()}","level":"info","message":"the event was handled","logger":"wrapper",${prefix}`;
-  const request = http ? `,"http":{"method":"${http.method}","path":${quoted(http.path)},"status":${http.status}}` : '';
+  const request = http ? `,"http":{"method":"${http.method}","path":${quoted(redactSecrets(http.path))},"status":${http.status}}` : '';
   buffered += `${head}${invocationFields(context, durationMs)}${request}}\n`;
   if (buffered.length >= FLUSH_CHARACTERS) flush();
   else timer ??= setTimeout(flush, FLUSH_MS).unref();
@@ -79,7 +81,7 @@ function flush() {
 function write(level, name, message, fields, context) {
   if (RANK[level] < threshold) return;
   flush();
-  emit(formatLine(level, name, RANK[level] >= RANK.warning ? redactSecrets(message) : message, fields, context));
+  emit(formatLine(level, name, redactSecrets(message), fields, context));
 }
 
 /** Log an error from background work. It does not affect other invocations, so the function keeps running. */
@@ -147,22 +149,23 @@ function extraFields(fields, reserved, withoutDuration) {
       stack = stackOf(value);
       value = formatError(value);
     }
-    text += `,${quoted(reserved.has(key) ? `${key}_` : key)}:${encode(value)}`;
+    text += `,${quoted(reserved.has(key) ? `${key}_` : redactSecrets(key))}:${encode(value)}`;
   }
   return stack ? `${text},"stack":${quoted(stack)}` : text;
 }
 
 function encode(value) {
-  if (typeof value === 'string') return quoted(value);
+  if (typeof value === 'string') return quoted(redactSecrets(value));
   try {
     return JSON.stringify(value, jsonReplacer) ?? quoted(String(value));
   } catch {
-    return quoted(format(value)); // it has circular references
+    return quoted(redactSecrets(format(value))); // it has circular references
   }
 }
 
-/** Convert values that JSON cannot represent. */
+/** Convert values that JSON cannot represent, and redact secrets. */
 function jsonReplacer(key, value) {
+  if (typeof value === 'string' && !isError(this[key])) return redactSecrets(value);
   if (isError(this[key])) return stackOf(this[key]) || formatError(this[key]);
   if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value))) return String(value);
   if (value instanceof Map) return Object.fromEntries(value);

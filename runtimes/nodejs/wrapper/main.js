@@ -20,7 +20,6 @@ const printedLines = require('./printed_lines');
 const { Guard } = require('./public_requests');
 const publishing = require('./publishing');
 const records = require('./records');
-const { redactSecrets } = require('./secret_values');
 const { Server } = require('./server');
 const { InvalidSettings, readSettings } = require('./settings');
 const { drain, onSignals, rejectExit } = require('./shutdown');
@@ -115,7 +114,7 @@ main().catch((error) => {
   let message = `the function failed to start: ${error?.stack ?? error}`;
   if (isKnownError) message = error.message;
   else if (error?.syscall) message = `cannot listen on the port: ${error.message}`;
-  if (error?.cause?.stack) logs.write('debug', 'wrapper', 'cause of the startup failure', { stack: redactSecrets(error.cause.stack) });
+  if (error?.cause?.stack) logs.write('debug', 'wrapper', 'cause of the startup failure', { stack: error.cause.stack });
   logs.write('critical', 'wrapper', message);
   exit(isKnownError && !isTemporary(error.cause) ? EXIT_PERMANENT_FAILURE : 1);
 });

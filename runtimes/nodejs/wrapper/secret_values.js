@@ -1,5 +1,5 @@
 'use strict';
-// Removes the values of the function's secrets from the text of errors.
+// Removes the values of the function's secrets from errors and logs.
 // runtimes/python/wrapper/secret_values.py explains the rules.
 
 const REDACTED = '[redacted]';
@@ -9,10 +9,17 @@ const SPELLINGS = (process.env.KNATIVE_LAMBDA_SECRETS ?? '')
   .split(',')
   .flatMap((name) => listSpellings(process.env[name] ?? ''))
   .sort((a, b) => b.length - a.length);
+const BYTE_SPELLINGS = SPELLINGS.map((spelling) => Buffer.from(spelling).toString('latin1'));
+const HAS_SECRETS = SPELLINGS.length > 0;
 
 /** Return a text without the values of secrets. */
 function redactSecrets(text) {
   return SPELLINGS.reduce((redacted, spelling) => redacted.replaceAll(spelling, REDACTED), String(text));
+}
+
+/** As redactSecrets, for UTF-8 that was decoded as Latin-1. */
+function redactBytes(text) {
+  return BYTE_SPELLINGS.reduce((redacted, spelling) => redacted.replaceAll(spelling, REDACTED), text);
 }
 
 /** Return the forms in which errors quote a value. */
@@ -22,9 +29,10 @@ function listSpellings(value) {
     .filter((part) => part.length >= MIN_CHARACTERS)
     .flatMap((part) => {
       const formEncoded = String(new URLSearchParams({ '': part })).slice(1);
-      return [part, JSON.stringify(part).slice(1, -1), encodeURI(part), encodeURIComponent(part), formEncoded];
+      const inspected = part.replaceAll('\\', '\\\\'); // as console.log shows it in an object
+      return [part, inspected, JSON.stringify(part).slice(1, -1), encodeURI(part), encodeURIComponent(part), formEncoded];
     });
   return [...new Set(spellings)];
 }
 
-module.exports = { redactSecrets };
+module.exports = { HAS_SECRETS, redactBytes, redactSecrets };

@@ -22,9 +22,9 @@ from collections.abc import Mapping
 from json.encoder import encode_basestring as quoted
 from typing import Any
 
-from . import own_loggers, printed_lines
+from . import own_loggers, printed_lines, redacted_output
 from .context import Context, current, current_invocation
-from .secret_values import redact_secrets
+from .secret_values import HAS_SECRETS, redact_secrets
 from .settings import Settings
 
 FLUSH_SECONDS = 0.02
@@ -55,7 +55,7 @@ class JsonFormatter(logging.Formatter):
         fields: dict[str, Any] = {
             "timestamp": _timestamp(record.created),
             "level": _LEVEL_NAMES.get(record.levelno, record.levelname).lower(),
-            "message": _message(record),
+            "message": redact_secrets(_message(record)),
             "logger": record.name,
             **self._fixed,
         }
@@ -65,12 +65,12 @@ class JsonFormatter(logging.Formatter):
             fields |= _invocation_fields(context)
             if record.name == "wrapper" and "duration_ms" in extra:
                 fields["invocation"]["duration_ms"] = extra.pop("duration_ms")
-        if record.levelno >= logging.WARNING:
-            fields["message"] = redact_secrets(fields["message"])
+        if HAS_SECRETS:  # Only here, because a value can also occur in the fields that the platform reads.
+            extra = _make_serializable(extra, ())
         if record.exc_info:
             fields["stack"] = redact_secrets(self.formatException(record.exc_info))
         elif record.stack_info:
-            fields["stack"] = record.stack_info
+            fields["stack"] = redact_secrets(record.stack_info)
         reserved = (*fields, *_TRACE_FIELDS) if context else fields
         for name, value in extra.items():
             fields[f"{name}_" if name in reserved else name] = value
@@ -209,6 +209,8 @@ def configure(settings: Settings) -> None:
     atexit.register(flush)
     if hasattr(sys.stdout, "reconfigure"):
         sys.stdout.reconfigure(line_buffering=True, write_through=False)
+    if HAS_SECRETS:
+        redacted_output.install()
 
 
 def log_success(context: Context, duration_ms: float, http: Mapping[str, Any] | None = None) -> None:
@@ -221,7 +223,7 @@ def log_success(context: Context, duration_ms: float, http: Mapping[str, Any] | 
             f',"trace_id":"{trace.trace_id}","span_id":"{trace.span_id}","trace_flags":"{trace.flags}"'
         )
     if http:
-        optional_fields += f',"http":{_dump(http)}'
+        optional_fields += f',"http":{_dump(_make_serializable(dict(http), ()) if HAS_SECRETS else http)}'
     output.write_later(
         f'{{"timestamp":"{_timestamp(time.time())}","level":"info",{_success_fields},'
         f'"correlation_id":{quoted(context.correlation_id)},'
@@ -287,6 +289,7 @@ def flush() -> None:
     with contextlib.suppress(OSError):
         output.flush()
     printed_lines.flush()
+    redacted_output.flush()
 
 
 def _hide_tokens(text: str) -> str:
@@ -308,7 +311,9 @@ def _dump(fields: Mapping[str, Any]) -> str:
 
 
 def _make_serializable(value: Any, ancestors: tuple[int, ...]) -> Any:
-    """Replace what JSON cannot represent: non-string keys, cycles and NaN."""
+    """Replace what JSON cannot represent: non-string keys, cycles and NaN. Redact secrets."""
+    if isinstance(value, str):
+        return redact_secrets(value)
     if isinstance(value, float) and not math.isfinite(value):
         return str(value)
     if not isinstance(value, dict | list | tuple):
@@ -323,9 +328,7 @@ def _make_serializable(value: Any, ancestors: tuple[int, ...]) -> Any:
 
 def _safe_str(value: Any) -> str:
     try:
-        if isinstance(value, BaseException):
-            return redact_secrets(str(value) or repr(value))
-        return value.isoformat() if hasattr(value, "isoformat") else str(value) or repr(value)
+        return redact_secrets(value.isoformat() if hasattr(value, "isoformat") else str(value) or repr(value))
     except Exception:  # The function's classes can raise anything.
         return f"<{type(value).__name__}>"
 

@@ -10,7 +10,7 @@ import logging
 import sys
 from typing import Any
 
-from .secret_values import redact_secrets
+from .secret_values import HAS_SECRETS, redact_secrets
 
 _FUNCTION = "function"
 NAMES = (_FUNCTION, "wrapper", "wrapper.handlers", "wrapper.server")
@@ -76,7 +76,8 @@ class _ProtectedLogger(logging.Logger):
         filterers = (self, self.parent.root_handler) if self.name == _FUNCTION else ()
         self.parent.own_handler.handle(functools.reduce(_apply_filters, filterers, record))
         with contextlib.suppress(Exception):
-            _redact(record)
+            if HAS_SECRETS:
+                _redact(record)
             super().handle(record)
 
 
@@ -93,10 +94,9 @@ def _apply_filters(record: logging.LogRecord, filterer: logging.Filterer) -> log
 
 def _redact(record: logging.LogRecord) -> None:
     """Remove secrets from a record for the function's own handlers. A record without any stays as it is."""
-    if record.levelno >= logging.WARNING:
-        message = record.getMessage()
-        if (redacted := redact_secrets(message)) != message:
-            record.msg, record.args = redacted, ()
+    message = record.getMessage()
+    if (redacted := redact_secrets(message)) != message:
+        record.msg, record.args = redacted, ()
     if record.exc_info:
         stack = logging.Formatter().formatException(record.exc_info)
         if (redacted := redact_secrets(stack)) != stack:

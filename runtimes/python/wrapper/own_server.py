@@ -134,8 +134,8 @@ class _SupervisedServer:
 
     def _fail(self, reason: str) -> None:
         if not self._is_stopping:
-            _log.critical(f"the function's server {reason}")
             logs.flush()
+            _log.critical(f"the function's server {reason}")
             os._exit(1)
 
 

@@ -1,4 +1,4 @@
-"""Removes the values of the function's secrets from the text of errors.
+"""Removes the values of the function's secrets from errors and logs.
 
 Libraries quote what they were given, such as a URL with an API key, and an error reaches people who may not
 read secrets. Redact a text before you truncate it, because a part of a value is not recognized.
@@ -16,6 +16,7 @@ _URL_PARTS = (r"://[^/:@]*:([^/]+)@", r"^(?:http|ws)s?://[^/?]+([/?]\S+)")
 """A URL's password, and its path with the query. HTTP clients quote the latter without the host."""
 _VALUES = [os.environ.get(name, "") for name in os.environ.get("KNATIVE_LAMBDA_SECRETS", "").split(",")]
 """Read before the function's code can change the environment."""
+HAS_SECRETS = any(len(value) >= _MIN_CHARACTERS for value in _VALUES)
 
 
 def redact_secrets(text: str) -> str:
@@ -37,5 +38,6 @@ def _list_spellings() -> list[str]:
         if len(part) >= _MIN_CHARACTERS:
             raw = os.fsencode(part)
             spellings |= {part, repr(part)[1:-1], repr(raw)[2:-1], json.dumps(part)[1:-1]}
+            spellings |= {json.dumps(part, ensure_ascii=False)[1:-1]}
             spellings |= {quote(raw), quote(raw, safe=""), quote_plus(raw)}
     return sorted(spellings, key=len, reverse=True)
