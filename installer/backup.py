@@ -140,10 +140,15 @@ def back_up(argv: Sequence[str]) -> int:
     )
     parser.add_argument("file", metavar="FILE", type=Path, help="the ZIP file to write")
     parser.add_argument("-f", "--force", action="store_true", help="replace the file if it exists")
-    parser.add_argument(
+    secrets = parser.add_mutually_exclusive_group()
+    secrets.add_argument(
         "--include-secrets",
         action="store_true",
-        help=f"also write Secrets and API tokens, encrypted with a passphrase (see {PASSPHRASE_VARIABLE})",
+        default=True,
+        help=f"write encrypted Secrets and API tokens (the default; see {PASSPHRASE_VARIABLE})",
+    )
+    secrets.add_argument(
+        "--no-secrets", dest="include_secrets", action="store_false", help="omit Secrets and API tokens"
     )
     return _run(_back_up, parser, argv)
 
@@ -219,6 +224,7 @@ def _back_up(session: Inspection, args: argparse.Namespace) -> None:
     with _connect(session, args) as environment:
         if environment.control_plane.is_stopped:
             session.terminal.warn("warning: a restore is unfinished, so the storage is incomplete")
+        passphrase = _find_passphrase(session, is_new=True) if args.include_secrets else None
         contents, omitted = [], "images that you pushed, queued events and the project folder"
         with write_backup(args.file, environment.origin) as writer:
             if environment.origin.buckets:
@@ -227,13 +233,13 @@ def _back_up(session: Inspection, args: argparse.Namespace) -> None:
                 contents.append(_describe(writer.entries))
             else:
                 omitted = f"the buckets, {omitted}"
-            if args.include_secrets:  # Last, so that no saved function refers to a newer Secret.
+            if passphrase:  # Last, so that no saved function refers to a newer Secret.
                 secrets = environment.secrets.read()
-                writer.secrets = encrypt_secrets(secrets, *_find_passphrase(session, is_new=True))
+                writer.secrets = encrypt_secrets(secrets, *passphrase)
                 count = sum(manifest["kind"] == "Secret" for manifest in secrets)
                 contents.append(f"{pluralize(count, 'Secret')} and the API tokens")
             else:
-                omitted = f"Secrets and API tokens (see --include-secrets), {omitted}"
+                omitted = f"Secrets and API tokens, {omitted}"
     session.terminal.echo(
         f"Wrote {', '.join(contents)} of {environment.origin.namespace} to {args.file}\n"
         f"  not included: {omitted}\n"
@@ -246,7 +252,8 @@ def _find_passphrase(session: Inspection, *, is_new: bool) -> tuple[str, str]:
     if passphrase := session.env.get(PASSPHRASE_VARIABLE):
         return passphrase, ""
     if not session.can_get_passphrase:
-        raise usage_error(f"the backup's secrets need a passphrase; set {PASSPHRASE_VARIABLE}")
+        alternative = ", or omit them with --no-secrets" if is_new else ""
+        raise usage_error(f"the backup's secrets need a passphrase; set {PASSPHRASE_VARIABLE}{alternative}")
     if salt := session.file.salt:
         return session.passphrase, salt
     session.terminal.warn("the stack has no passphrase, so the backup has its own; a restore needs it")
@@ -308,7 +315,7 @@ def _select_secrets(
             console.warn("  its Secrets and API tokens are restored only with --include-secrets")
         return []
     if not backup.secrets:
-        raise usage_error(f"{args.file} was written without --include-secrets; omit the flag")
+        raise usage_error(f"{args.file} was written without secrets; omit --include-secrets")
     manifests = decrypt_secrets(backup.secrets, _find_passphrase(session, is_new=False)[0])
     skipped = _find_skipped_secrets(backup, environment)
     for manifest in manifests:

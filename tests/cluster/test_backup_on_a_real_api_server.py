@@ -130,15 +130,15 @@ def test_backs_up_a_stack_whose_keys_this_release_rejects(run, s3):
     s3.put_object(Bucket="states", Key="record", Body=b"old")
     run("engine config set removedKey true")
 
-    assert "Wrote 1 object" in run("kn_lambda env backup b.zip")
+    assert "Wrote 1 object" in run("kn_lambda env backup b.zip --no-secrets")
 
 
 def test_restore_needs_consent_and_continues_after_a_failure(run, s3, empty_cluster):
-    assert "has no storage in the namespace own-stores" in run("kn_lambda env backup b.zip", 1)
+    assert "has no storage in the namespace own-stores" in run("kn_lambda env backup b.zip --no-secrets", 1)
     run("engine up --yes")
     s3.put_object(Bucket="states", Key="record", Body=b"old")
     s3.put_object(Bucket="contexts", Key="log", Body=b"lost")
-    assert "Wrote 2 objects" in run("kn_lambda env backup b.zip")
+    assert "Wrote 2 objects" in run("kn_lambda env backup b.zip --no-secrets")
     assert "replace it with --force" in run("kn_lambda env backup b.zip", 2)
     s3.delete_object(Bucket="contexts", Key="log")
     for key in ("record", "later"):
@@ -167,7 +167,7 @@ def test_restore_needs_consent_and_continues_after_a_failure(run, s3, empty_clus
     run("engine config set environment stg")
     assert "it has the environment 'dev'" in run("kn_lambda env restore --from b.zip --yes", 2)
     run("engine config set storageEndpoint http://127.0.0.1:1")
-    assert "does not run its storage in the cluster" in run("kn_lambda env backup other.zip", 2)
+    assert "does not run its storage in the cluster" in run("kn_lambda env backup other.zip --no-secrets", 2)
 
 
 @pytest.mark.parametrize(
@@ -192,7 +192,7 @@ def test_restores_only_missing_secrets_and_only_on_request(run, empty_cluster, c
     empty_cluster.call(
         f"{namespace}/configmaps", {"metadata": {"name": CONFIG_MAP}, "data": {DOCUMENT_KEY: "{}"}}
     )
-    assert "2 Secrets and the API tokens" in run("kn_lambda env backup b.zip --include-secrets")
+    assert "2 Secrets and the API tokens" in run("kn_lambda env backup b.zip")
     empty_cluster.delete(f"{secrets}/tls")
     saved = read_values()
     empty_cluster.delete(f"{secrets}/lost")

@@ -139,7 +139,7 @@ def test_failover_restores_functions_from_the_replica(operator, cli):
     primary.finishes_builds = False
     operator.deploy("hello", "unfinished", "--secret API_KEY --no-wait")
     token = operator.run("kn-lambda token create ci --all-tenants --permissions read 2>/dev/null").strip()
-    operator.run("kn-lambda delete retired --yes; kn-lambda env backup backup.zip --include-secrets")
+    operator.run("kn-lambda delete retired --yes; kn-lambda env backup backup.zip")
     lost = operator.read_outputs()
     operator.delete_cluster()
     state_bucket = lost["state_url"].partition("?")[0]
