@@ -25,7 +25,7 @@ from automation.outbox.audit_log import AuditEntry, AuditLog
 from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.plans import approval_gate_tracker
 from automation.secrets import secret_values
-from automation.secrets.function_secrets import FunctionSecrets, secret_name_of
+from automation.secrets.function_secrets import FunctionSecrets, secret_name_of, shared_owner
 from automation.secrets.secret_changes import (
     IN_PROGRESS,
     SET,
@@ -91,6 +91,8 @@ class SecretRotation:
             senders=sender.also,
             skips_restarts=not restart,
         )
+        if not values:
+            return change if dry_run else replace(change, status=Status.APPLIED)
         change = await self._with_gates(await self._with_restarts(change))
         if not change.gates and (change.skips_restarts or not change.restarts):
             await self._write(change, values, dry_run=dry_run)
@@ -108,8 +110,7 @@ class SecretRotation:
     async def delete(self, owner: FunctionId, key: str, sender: Sender, scope: str, *, dry_run: bool) -> None:
         """Delete a key that no function uses. An error names only the functions in `scope`."""
         if users := await self._run(owner, partial(self._find_users, owner, [key])):
-            functions = (restart.function for restart in users)
-            names = ", ".join(str(function) for function in functions if function.matches(scope))
+            names = ", ".join(str(function) for function in users if function.matches(scope))
             raise InvalidEvent(
                 f"cannot delete {key}: {names or 'a function of another tenant'} could not start without it; "
                 "deploy without this secret first"
@@ -158,24 +159,38 @@ class SecretRotation:
         self._threads.close()
 
     async def _with_restarts(self, change: SecretChange) -> SecretChange:
-        users = await self._run(change.owner, partial(self._find_users, change.owner, change.keys))
+        users = await self._run(change.owner, partial(self._find_affected, change.owner, change.keys))
         result = Result.SKIPPED if change.skips_restarts else Result.STARTED
         return replace(change, restarts=tuple(replace(restart, result=result) for restart in users))
 
-    def _find_users(self, owner: FunctionId, keys: Collection[str]) -> list[Restart]:
-        """Return a restart for each function that uses a key. Functions of other tenants may do so too."""
+    def _find_users(self, owner: FunctionId, keys: Collection[str]) -> list[FunctionId]:
+        """Return the functions whose current revisions use a key. Those of other tenants may do so too."""
         references = {f"{secret_name_of(owner)}/{key}" for key in keys}
         return [
-            Restart(
-                function=FunctionId.from_json(entry),
-                was_failing=any(
-                    condition["reason"] == Reason.REVISION_FAILED
-                    for condition in entry["status"]["conditions"]
-                ),
-            )
+            FunctionId.from_json(entry)
             for entry in self._deps.function_list.summaries(for_tenant=owner.owner)
             if not references.isdisjoint(entry.get("secrets", ()))
         ]
+
+    def _find_affected(self, owner: FunctionId, keys: Collection[str]) -> list[Restart]:
+        """Return a restart for each function that needs one to get new values.
+
+        Besides the users, those are the owner if it has used shared values so far, and the functions whose
+        durable runs wait on an earlier revision that uses a key.
+        """
+        deps, references = self._deps, {f"{secret_name_of(owner)}/{key}" for key in keys}
+        shared = {f"{secret_name_of(shared_owner(owner.third_party_id))}/{key}" for key in keys}
+        with_runs, restarts = deps.open_runs.list_functions(owner.owner), []
+        for entry in deps.function_list.summaries(for_tenant=owner.owner):
+            function, used = FunctionId.from_json(entry), set(entry.get("secrets", ()))
+            takes_own = function == owner and used & shared
+            if function in with_runs:
+                awaited = deps.open_runs.revisions(function)
+                used |= revisions.list_secrets(revisions.list_in_use(deps.state(function), awaited))
+            if takes_own or used & references:
+                reasons = [condition["reason"] for condition in entry["status"]["conditions"]]
+                restarts.append(Restart(function=function, was_failing=Reason.REVISION_FAILED in reasons))
+        return restarts
 
     def _require_no_unfinished_use(self, owner: FunctionId, key: str, scope: str) -> None:
         """Raise InvalidEvent if a durable run or a pending change needs a key. The list shows neither."""
@@ -316,7 +331,10 @@ class SecretRotation:
         return change
 
     async def _activate(self, change: SecretChange) -> None:
-        await self._secrets.update(change.owner, lambda data: secret_values.activate(data, change.id))
+        shared_keys = await self._secrets.inspect(shared_owner(change.owner.third_party_id), set)
+        await self._secrets.update(
+            change.owner, lambda data: secret_values.activate(data, change.id, shared_keys)
+        )
 
     async def _find_keys_to_restore(self, change: SecretChange) -> tuple[str, ...]:
         if not any(

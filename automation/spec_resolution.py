@@ -2,6 +2,7 @@
 
 That is the revision to promote, the settings in the code's function.yaml, and the Secret for each name in
 `spec.secrets`. The result is an event that the CLI could have sent, so plans, gates and quotas apply to it.
+A restart chooses the Secrets again.
 """
 
 from dataclasses import replace
@@ -11,7 +12,7 @@ from automation.dependencies import Dependencies
 from automation.errors import InvalidEvent
 from automation.events.configuration import ALL_FIELDS, Configuration
 from automation.events.function_spec.aliases import to_documented_name
-from automation.events.model import FunctionDeploy, FunctionEvent
+from automation.events.model import FunctionDeploy, FunctionEvent, FunctionRestart
 from automation.functions import admission, setting_layers, spec_changes
 from automation.functions.inputs import CodeRequest, EventInput, Promotion
 from automation.functions.spec import Spec
@@ -24,6 +25,8 @@ from automation.stages import promotion
 
 def resolve(event: FunctionEvent, deps: Dependencies) -> tuple[FunctionEvent, list[str]]:
     """Return the event to process, and notes for its reply. Raises PlatformError."""
+    if isinstance(event, FunctionRestart):
+        return replace(event, secret_sources=_choose_sources(event, deps)), []
     if not (isinstance(event, FunctionDeploy) and _is_incomplete(event)):
         return event, []
     state = deps.state(event.function)
@@ -48,6 +51,23 @@ def resolve(event: FunctionEvent, deps: Dependencies) -> tuple[FunctionEvent, li
         )
         notes += _check_missing_manifest(event, before, promoted, deps)
     return _resolve_secrets(event, deps), notes
+
+
+def _choose_sources(event: FunctionRestart, deps: Dependencies) -> tuple[tuple[str, str], ...]:
+    """Return the Secret for each variable of `spec.secrets` that has a value."""
+    function = event.function
+    own, shared = secret_name_of(function), secret_name_of(shared_owner(function.third_party_id))
+    variables = deps.state(function).configuration.secrets
+    keys = [each.key for each in variables if each.name == each.key and each.secret in (own, shared)]
+    if not keys:
+        return ()
+    try:
+        deps.secret_owners.require_for_function(function, dry_run=True)
+    except InvalidEvent:  # The Secret of that name is another function's.
+        return ()
+    own_keys, shared_keys = deps.secret_storage.read(own), deps.secret_storage.read(shared)
+    stored = [key for key in keys if key in own_keys or key in shared_keys]
+    return tuple(choose_secrets(str(function), stored, own_keys).items())
 
 
 def _check_missing_manifest(

@@ -3119,6 +3119,7 @@ components:
       properties:
         values: {type: object, minProperties: 1, additionalProperties: {type: string}, description: Values by key. Each has at most 127 KiB and no NUL bytes.}
         restart: {type: boolean, default: true, description: 'Without restarts, nothing checks the values, and the previous ones are not kept.'}
+        versioned: {type: boolean, default: false, description: 'Store each value under a key `pulumi.NAME.NUMBER` that never changes, unless such a key has it already. The response has the keys.'}
       required: [values]
       additionalProperties: false
     SecretChange:

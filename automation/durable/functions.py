@@ -239,6 +239,7 @@ class DurableFunctions:
             return InvocationOutcome.failure("ResourceNotFoundException", f"{function} was deleted")
         if state.shutdown:
             return InvocationOutcome(is_unreached=True, obstacle="the function is being resumed")
+        deployment = revisions.follow_restarts(state, deployment)
         if execution.last_obstacle or execution.failures:  # Its image may have been lost and rebuilt.
             deployment = revisions.find_substitute(state, deployment)
         call = self._invocation(execution, JsonText(payload.encode(errors="backslashreplace")), invocation)

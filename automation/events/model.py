@@ -497,6 +497,8 @@ class FunctionRestart:
     reason: str = ""
     skips_gates: bool = False
     """Whether it belongs to a change of secrets that has passed the gates. Senders cannot set it."""
+    secret_sources: tuple[tuple[str, str], ...] = ()
+    """The Secret that each of these variables reads from now on. Senders cannot set it."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Final
 
 from automation.errors import InvalidEvent
-from automation.events.model import FunctionDeploy, FunctionRollback, Reply
+from automation.events.model import FunctionDeploy, FunctionRestart, FunctionRollback, Reply
 from automation.functions import access, build_results, replies, revisions, rollouts, spec_changes
 from automation.functions.build_transitions import (
     DEFAULT_HANDLER,
@@ -93,7 +93,14 @@ def restart(transition: Transition) -> Decision:
     if running is None:
         raise InvalidEvent(f"cannot restart {state.function}: it is {state.phase}; deploy it first")
     reason = transition.reason or "restart"
-    restarted = replace(running, restored=0, restarts=state.original_number(running), reason=reason)
+    sources, configuration = dict(transition.event(FunctionRestart).secret_sources), running.configuration
+    secrets = tuple(
+        replace(each, secret=sources.get(each.name, each.secret)) for each in configuration.secrets
+    )
+    spec = replace(running.spec, configuration=replace(configuration, secrets=secrets))
+    restarted = replace(
+        running, spec=spec, restored=0, restarts=state.original_number(running), reason=reason
+    )
     state = rollouts.replace_instances(state, transition.now, transition.policy)
     state = rollouts.append(transition, state, restarted)
     return transition.commit(state, replies.restarted(state))

@@ -57,6 +57,27 @@ def find_substitute(state: FunctionState, deployment: Deployment) -> Deployment:
     )
 
 
+def follow_restarts(state: FunctionState, deployment: Deployment) -> Deployment:
+    """Return the revision that continues a revision's durable runs: its newest copy, for current secrets."""
+    original = state.original_number(deployment)
+    copies = (
+        later
+        for later in reversed(state.deployments)
+        if later.is_tagged and later.ready_at and state.original_number(later) == original
+    )
+    return next(copies, deployment)
+
+
+def list_left_by_restart(state: FunctionState) -> set[str]:
+    """Return the Knative revisions that durable runs can use, and whose instances no restart replaces."""
+    replaced = {state.original_number(each) for each in (state.deployment, state.serving) if each}
+    return {
+        each.revision
+        for each in state.previous
+        if each.is_tagged and state.original_number(each) not in replaced
+    }
+
+
 def prune_history(state: FunctionState, awaited: frozenset[int]) -> tuple[Deployment, ...]:
     """Return the revisions to retain. The image cleanup keeps their images.
 
@@ -70,7 +91,7 @@ def prune_history(state: FunctionState, awaited: frozenset[int]) -> tuple[Deploy
     needed |= {recent.number for recent in (*deployments[-HISTORY_LIMIT:], *originals[-HISTORY_LIMIT:])}
     pinned = [each for each in list_in_use(state, awaited) if each.number not in needed]
     for each in pinned[-MAX_PINNED_BY_RUNS:]:
-        needed |= {each.number, find_substitute(state, each).number}
+        needed |= {each.number, follow_restarts(state, each).number, find_substitute(state, each).number}
     return tuple(deployment for deployment in deployments if deployment.number in needed)
 
 

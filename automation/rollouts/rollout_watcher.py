@@ -60,6 +60,9 @@ class ServiceObserver(RevisionStore, Protocol):
     def set_image(self, pod: Json, image: str) -> bool:
         """Change the function's image reference in a pod. Return False if the pod has changed or is gone."""
 
+    def delete_pods(self, function: FunctionId, revisions: Collection[str]) -> None:
+        """Delete the pods of some Knative revisions. They finish their invocations first."""
+
     def list_revisions(self, function: FunctionId) -> Sequence[Json]:
         """Return a function's Knative Revisions."""
 

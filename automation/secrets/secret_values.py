@@ -6,6 +6,7 @@ No value ever leaves the Secret.
 """
 
 import hashlib
+import re
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
@@ -24,6 +25,10 @@ _DIGEST: Final = "digest"
 _RESTORED: Final = "restored"
 """The time at which the previous value was restored. It stays until the key is written again."""
 _ROLES: Final = (_NEXT, _PREVIOUS, _DIGEST, _RESTORED)
+_SHARED: Final = b"\0"
+"""The previous value of a key that has replaced a shared one. No real value has this byte."""
+VERSIONED_KEY: Final = re.compile(r"pulumi\.(?P<variable>.+)\.(?P<number>[0-9]+)")
+"""A key whose value never changes. It has a number, because a hash would let readers test guesses."""
 
 
 def find_problem(value: bytes) -> str:
@@ -52,6 +57,18 @@ def restored_keys(data: Data) -> dict[str, str]:
     return {key: data[name].decode() for key, name in _find(data, _RESTORED).items()}
 
 
+def choose_versions(data: Data, values: Data) -> dict[str, str]:
+    """Return the versioned key for each variable: the one that already has its value, or an unused one."""
+    matches = [match for key in data if (match := VERSIONED_KEY.fullmatch(key))]
+
+    def choose(variable: str) -> str:
+        versions = {match[0]: int(match["number"]) for match in matches if match["variable"] == variable}
+        unused = f"pulumi.{variable}.{max(versions.values(), default=0) + 1}"
+        return next((key for key in versions if data[key] == values[variable]), unused)
+
+    return {variable: choose(variable) for variable in values}
+
+
 def write(data: Data, values: Mapping[str, bytes | None]) -> Data:
     """Set keys without keeping their previous values. None deletes a key."""
     return _set(_without(data, (_NEXT,), keys=values), values)
@@ -74,7 +91,7 @@ def staged_keys(data: Data, change: str) -> list[str]:
     return sorted(_find(data, _NEXT, change))
 
 
-def activate(data: Data, change: str) -> Data:
+def activate(data: Data, change: str, shared_keys: Collection[str] = ()) -> Data:
     """Make the staged values current, and keep the previous ones.
 
     If another change of a key is still in progress, its value is unproven. This change then takes over that
@@ -82,9 +99,9 @@ def activate(data: Data, change: str) -> Data:
     """
     staged, inherited = _find(data, _NEXT, change), _find(data, _PREVIOUS)
     previous = {
-        f"{_PREVIOUS}.{change}.{key}": data[name]
+        f"{_PREVIOUS}.{change}.{key}": data.get(name, _SHARED)
         for key in staged
-        if (name := inherited.get(key, key)) in data
+        if (name := inherited.get(key, key)) in data or key in shared_keys
     }
     written = _set(data, {key: data[name] for key, name in staged.items()})
     return {**_without(written, (_NEXT,), change=change), **previous}
@@ -104,7 +121,8 @@ def restore(data: Data, change: str, time: str) -> Data:
     """Give the restorable keys their previous values."""
     previous, keys = _find(data, _PREVIOUS, change), restorable_keys(data, change)
     marks = {f"{_RESTORED}.{change}.{key}": time.encode() for key in keys}
-    return {**_set(data, {key: data[previous[key]] for key in keys}), **marks}
+    values = {key: None if data[previous[key]] == _SHARED else data[previous[key]] for key in keys}
+    return {**_set(data, values), **marks}
 
 
 def discard(data: Data, change: str) -> Data:
@@ -119,7 +137,7 @@ def _set(data: Data, values: Mapping[str, bytes | None]) -> Data:
 
 def _split(name: str) -> tuple[str, str, str] | None:
     """Return the role, change and key in a name, or None if it does not belong to a change."""
-    match name.split("."):
+    match name.split(".", 2):
         case [role, change, key] if role in _ROLES and change.startswith("plan-"):
             return role, change, key
     return None

@@ -229,21 +229,14 @@ def _explain_unused(
 ) -> None:
     """Print how to use the values that no function references."""
     shared, used = SecretOwner(owner.tenant), {entry for each in references.values() for entry in each}
+    used |= {
+        entry.replace(shared.secret_name, owner.secret_name) for entry in references.get(owner.full_name, ())
+    }
     unused = [key for key in keys if f"{owner.secret_name}/{key}" not in used]
-    overriding = [
-        key for key in unused if f"{shared.secret_name}/{key}" in references.get(owner.full_name, ())
-    ]
-    for key in overriding:
-        output.warn(
-            f"{owner.full_name} uses the shared value of {key} until its next deployment\n"
-            f"  to use the new value: kn-lambda {_deploy_command(owner, args.name)}\n"
-            f"  to change the shared value instead: kn-lambda {secret_command('rm', *owner, key)} && "
-            f"kn-lambda {secret_command('set', *shared, key)}"
-        )
     # After a likely typo, the next step would build on the mistake.
     if _suggest_function(owner, references):
         return
-    unused = [key for key in unused if not (key in overriding or _suggest_key(owner, key, keys, references))]
+    unused = [key for key in unused if not _suggest_key(owner, key, keys, references)]
     if unused and owner.function:
         in_file = _listed_secrets(_find_folder(args.name), owner)
         flags = "".join(f" --secret {key}" for key in unused if key not in in_file)

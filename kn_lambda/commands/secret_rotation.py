@@ -84,8 +84,9 @@ def _find_pending(service: Service, secret: FunctionSecret) -> Iterator[Change]:
 
 
 def find_consumers(service: Service, owner: SecretOwner, keys: Collection[str]) -> list[str]:
-    """Return the functions that use one of these keys of `owner`'s Secret. Raises CommandError."""
+    """Return the functions that use one of these keys of `owner`'s Secret, or would. Raises CommandError."""
     references = {f"{owner.secret_name}/{key}" for key in keys}
+    shared = {f"{SecretOwner(owner.tenant).secret_name}/{key}" for key in keys}
 
     def require_other_tenant(name: str) -> None:
         if name.startswith(f"{owner.tenant}/"):
@@ -95,6 +96,7 @@ def find_consumers(service: Service, owner: SecretOwner, keys: Collection[str]) 
         name_of(function)
         for function in all_functions(service, require_other_tenant)
         if references.intersection(function.get("secrets", ()))
+        or (name_of(function) == owner.full_name and shared.intersection(function.get("secrets", ())))
     ]
 
 

@@ -39,7 +39,7 @@ from kn_lambda.project.durable_functions import infer_durable_spec
 from kn_lambda.project.function_checks import explain_rejection, find_warnings, translate_spec
 from kn_lambda.project.function_yaml import read_manifest
 from kn_lambda.pulumi.connection import Connection
-from kn_lambda.pulumi.secret_variables import SecretVariables, secret_values
+from kn_lambda.pulumi.secret_variables import secret_values, store_values
 from kn_lambda.terminal.flags import default_flags
 from kn_lambda.terminal.output import Output, sanitize
 
@@ -116,9 +116,7 @@ class Deployment:
         """The folder of function.yaml, and the stage and the function that it is read for."""
         self._has_spec_input = bool(inputs.get("spec"))
         self._secret_values = secret_values(inputs)
-        self._secret_keys = (
-            SecretVariables(connection, name).choose_keys(self._secret_values) if self._secret_values else {}
-        )
+        self._secret_keys = store_values(connection, name, self._secret_values, dry_run=True)
         env = inputs.get("env", {})
         flags = _deploy_flags(
             folder=inputs["path"],
@@ -181,8 +179,10 @@ class Deployment:
         """Deploy the function, and return it when it is ready. `seconds` overrides the CLI's timeout."""
         connection, name, flags = self._connection, self._name, _deploy_flags()
         deadline = rollout.deadline(f"{seconds:.0f}s" if seconds else flags.timeout)
-        if self._secret_values:
-            SecretVariables(connection, name).store(self._secret_values, self._secret_keys)
+        if store_values(connection, name, self._secret_values, dry_run=False) != self._secret_keys:
+            raise CommandError(
+                f"another update has just changed the secrets of {name}; try again", Exit.FAILED
+            )
         reply = send_change(connection, _EVENT_TYPE, self._data, flags, name)
         _reject_pending(connection, name, reply)
         output = self._output(progress.report)

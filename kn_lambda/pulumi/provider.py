@@ -50,7 +50,7 @@ from kn_lambda.pulumi.inputs import (
     with_deployed_hash,
 )
 from kn_lambda.pulumi.resources import FUNCTION_TYPE
-from kn_lambda.pulumi.secret_variables import SecretVariables, secret_values
+from kn_lambda.pulumi.secret_variables import has_values, prune_values, secret_values
 from kn_lambda.terminal.output import Output, sanitize_lines
 
 
@@ -228,7 +228,7 @@ class FunctionProvider:
                     f"kn-lambda reject {pending['plan_id']}"
                 )
             if old_outputs.get("secretName"):
-                SecretVariables(connection, id).prune()
+                prune_values(connection, id)
 
     def read(
         self,
@@ -249,7 +249,7 @@ class FunctionProvider:
             live = {**_base_outputs(connection, name, unwrap(outputs)), **_function_outputs(function)}
             values = secret_values(normalize(inputs))
             is_unchanged = live["revisionHash"] == unwrap(outputs).get("revisionHash") and (
-                not values or SecretVariables(connection, name).has_values(values)
+                not values or has_values(connection, name, function["revisions"][:1])
             )
             # An import reads no variables. The state would have them in plain text, even if they are secret.
             kept = {key: value for key, value in inputs.items() if key != SOURCE_HASH or is_unchanged}
@@ -362,7 +362,7 @@ def _deploy(
         outputs |= _function_outputs(function)
         outputs[SOURCE_HASH] = (inputs if deployment.deploys_folder else old_outputs)[SOURCE_HASH]
         if outputs["secretName"] and not function.get("parked"):  # A pending change may need other values.
-            SecretVariables(connection, name).prune(function["revisions"])
+            prune_values(connection, name, function["revisions"])
     except CommandError as error:
         # Without a hash, a refresh cannot mistake the function for the one that the program declares.
         partial = {**outputs, "revisionHash": "", SOURCE_HASH: ""}

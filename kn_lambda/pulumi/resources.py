@@ -89,7 +89,7 @@ class Provider(pulumi.ProviderResource):
         :param server: The control plane's URL.
         :param token: An API token. It is always stored as a secret.
         :param tenant: The tenant of functions that specify none.
-        :param kube_context: The kubeconfig context of the cluster, which secret variables require.
+        :param kube_context: The kubeconfig context of the cluster, to check references to Secrets.
         """
         inputs = {
             "context": context,

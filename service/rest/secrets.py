@@ -30,7 +30,7 @@ PATH: Final = "/functions/{third_party_id}/{parser_id}/secrets"
 SHARED_PATH: Final = "/tenants/{third_party_id}/secrets"
 
 _EXAMPLE: Final = '{"values": {"API_KEY": "…"}, "restart": true}'
-_FIELDS: Final = ("values", "restart")
+_FIELDS: Final = ("values", "restart", "versioned")
 _MAX_KEYS: Final = 1000
 _MAX_BODY_BYTES: Final = 2 * 1024 * 1024
 """Kubernetes limits a Secret to 1 MiB, and JSON needs room for escapes."""
@@ -50,18 +50,27 @@ def endpoints(
         return JSONResponse({"secret": secret_name_of(owner), **keys})
 
     async def store(request: Request, values: Mapping[str, bytes], *, restart: bool) -> SecretChange:
-        validate_values(values)
         owner, sender = owner_from_path(request), request.state.holder.sender
         return await rotation.set_values(owner, values, sender, restart=restart, dry_run=is_dry_run(request))
 
     async def set_values(request: Request) -> Response:
-        owner_from_path(request)
-        values, restart = _parse_request(await read_object(request, _EXAMPLE, _MAX_BODY_BYTES))
-        return JSONResponse(_describe(await store(request, values, restart=restart), request))
+        owner = owner_from_path(request)
+        values, restart, is_versioned = _parse_request(await read_object(request, _EXAMPLE, _MAX_BODY_BYTES))
+        validate_values(values)
+        keys = sorted(values)
+        if is_versioned:
+            stored = await secrets.inspect(owner, dict)
+            versions = secret_values.choose_versions(stored, values)
+            keys = sorted(versions.values())
+            values = {key: values[variable] for variable, key in versions.items() if key not in stored}
+        return JSONResponse(
+            _describe(await store(request, values, restart=restart), request) | {"keys": keys}
+        )
 
     async def set_value(request: Request) -> Response:
         owner, key = owner_from_path(request), request.path_params["key"]
         value = await service.read(request, limit_bytes=secret_values.MAX_VALUE_BYTES)
+        validate_values({key: value})
         change = await store(request, {key: value}, restart=False)
         if (
             change.status is Status.PENDING_APPROVAL
@@ -111,14 +120,15 @@ def endpoints(
     ]
 
 
-def _parse_request(body: Mapping[str, Any]) -> tuple[dict[str, bytes], bool]:
-    """Return the values, and whether to restart. Raises InvalidEvent, which quotes nothing of the body."""
+def _parse_request(body: Mapping[str, Any]) -> tuple[dict[str, bytes], bool, bool]:
+    """Return `values`, `restart` and `versioned`. Raises InvalidEvent, which quotes nothing of the body."""
     values, restart = body.get("values"), body.get("restart", True)
+    is_versioned = body.get("versioned", False)
     is_valid = isinstance(values, dict) and values and all(isinstance(text, str) for text in values.values())
-    if not (is_valid and isinstance(restart, bool) and body.keys() <= set(_FIELDS)):
+    if not (is_valid and {type(restart), type(is_versioned)} == {bool} and body.keys() <= set(_FIELDS)):
         raise InvalidEvent(f"invalid body: send one or more strings by their keys, such as {_EXAMPLE}")
     assert isinstance(values, dict)
-    return {key: text.encode(errors="surrogatepass") for key, text in values.items()}, restart
+    return {key: text.encode(errors="surrogatepass") for key, text in values.items()}, restart, is_versioned
 
 
 def validate_values(values: Mapping[str, bytes]) -> None:

@@ -218,6 +218,9 @@ class Services(Fake):
     def set_image(self, pod, image):
         return False
 
+    def delete_pods(self, function, revisions):
+        self.replaced_revisions = set(revisions)
+
     def list_revisions(self, function):
         return []
 

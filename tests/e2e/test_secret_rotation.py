@@ -75,8 +75,7 @@ async def test_functions_share_a_secret(kn, tmp_path):
     await kn("secret set --shared SHARED_KEY", keys=b"second")
     assert await values() == ["second", "second"]
 
-    assert "uses the shared value" in (await kn("secret set left SHARED_KEY", keys=b"own")).err
-    await kn("deploy left")
+    await kn("secret set left SHARED_KEY", keys=b"own")
     assert await values() == ["own", "second"]
     assert "used by demo/right," in (await kn("secret rm --shared SHARED_KEY", Exit.USAGE_ERROR)).err
 

@@ -20,7 +20,6 @@ from kn_lambda.pulumi.embedded import provider_factory
 from kn_lambda.pulumi.inputs import CONFIRM_TARGET, INPUT_TYPES, compare
 from kn_lambda.pulumi.provider import FunctionProvider
 from kn_lambda.pulumi.resources import FUNCTION_TYPE
-from kn_lambda.pulumi.secret_variables import SecretVariables
 from kn_lambda.pulumi.server import _Servicer
 from tests.docs.pages import first_cells, read_page, section
 from tests.kn_lambda.cli_helpers import ROOT, write_files
@@ -152,21 +151,6 @@ def test_declarations_are_shared_within_a_run_while_their_process_lives(tmp_path
     assert not path.exists()
     path.write_text(content)  # A killed process leaves its file.
     assert reader.read() == []
-
-
-def test_prune_keeps_values_of_revisions_and_of_users():
-    class StoredSecret:
-        values = dict.fromkeys(["pulumi.A.1", "pulumi.A.2", "MINE"], "")
-
-        def update(self, edit):
-            self.values = edit(self.values)
-
-    variables = SecretVariables.__new__(SecretVariables)
-    variables._secret = stored = StoredSecret()
-
-    variables.prune([{"configuration": {"secrets": [{"key": "pulumi.A.2"}]}}, {"configuration": {}}])
-
-    assert list(stored.values) == ["pulumi.A.2", "MINE"]
 
 
 def test_schema_classes_and_guide_agree():

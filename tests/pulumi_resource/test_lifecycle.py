@@ -342,7 +342,8 @@ def test_explicit_provider(stack, kn, tenant, platform, home, monkeypatch):
     assert files_containing(token, home / "state") == []
 
     stack.write(program % 'pulumi.Output.secret("hidden")')
-    assert "set kn-lambda:kubeContext" in stack.run("preview", fails=True)
+    stack.run("up")
+    assert kn(f"secret ls {tenant}b/shop") == ["pulumi.A.1"], "a URL and a token are enough"
 
 
 def test_function_of_another_environment_is_not_touched(stack, kn, tenant, home):

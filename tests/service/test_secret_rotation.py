@@ -7,10 +7,10 @@ from unittest.mock import Mock
 import pytest
 
 from automation.errors import DependencyUnavailable
-from automation.events.configuration import Configuration, SecretVariable
+from automation.events.configuration import Configuration, Durable, SecretVariable
 from automation.events.model import FunctionId
 from automation.events.outbox_events import Kind
-from automation.functions import rollouts
+from automation.functions import revisions, rollouts
 from automation.functions.inputs import RolloutObserved
 from automation.outbox.derived_events import OutboxConfig
 from automation.outbox.outbox import Outbox
@@ -52,12 +52,15 @@ class Platform(RestHarness):
     def values(self):
         return self.secret_storage.read(SECRET)
 
-    def deploy_image(self, function, digit="1", **fields):
+    def deploy_image(self, function, digit="1", durable=None, **fields):
         variables = tuple(SecretVariable(name=key, secret=SECRET, key=key) for key in OLD)
         image = f"{self.settings.image_repository}@sha256:{digit * 64}"
         self.deployed += {function} - {*self.deployed}
         return self.specify(
-            function=function, image=image, configuration=Configuration(secrets=variables), **fields
+            function=function,
+            image=image,
+            configuration=Configuration(secrets=variables, durable=durable),
+            **fields,
         )
 
     def observe(self):
@@ -425,7 +428,6 @@ async def test_import_restarts_each_function_once(world, run, tmp_path):
         ("set --shared KEYY", "no function uses KEYY; did you mean KEY?"),
         ("set --shared key", "no function uses key; did you mean KEY?"),
         ("set leftt KEY", "acme/leftt is not deployed; did you mean left?"),
-        ("set left KEY", "acme/left uses the shared value of KEY until its next deployment"),
         ("set --shared KEY --no-restart", "no restart has checked KEY"),
     ],
 )
@@ -434,3 +436,50 @@ async def test_command_warns_if_the_old_value_stays_in_use(world, run, line, war
 
     assert (status, world.revisions()) == (0, [1, 1])
     assert f"warning: {warning}" in err
+
+
+OWN, OWN_PATH = "function-acme-left", "/functions/acme/left/secrets"
+
+
+@pytest.mark.parametrize(
+    ("value", "status", "source"), [("own", "applied", OWN), ("bad", "rolled_back", SECRET)]
+)
+async def test_own_value_replaces_the_shared_one_if_the_function_starts(world, value, status, source):
+    world.starts_with = lambda function, values: b"bad" not in world.secret_storage.read(OWN).values()
+
+    change = (await client_for(world, ACME).post(OWN_PATH, json={"values": {"KEY": value}})).json()
+
+    assert (await world.outcome(change))["status"] == status
+    variables = world.automation.deps.state(LEFT).configuration.secrets
+    assert {each.name: each.secret for each in variables} == {"KEY": source, "OTHER": SECRET}
+    assert ("KEY" in world.secret_storage.read(OWN)) == (source == OWN)
+    assert (world.values, world.revisions()[1]) == (OLD, 1)
+
+
+async def test_versioned_values_never_change(world):
+    async def store(value, query=""):
+        body = {"values": {"A": value}, "versioned": True}
+        return (await client_for(world, ACME).post(OWN_PATH + query, json=body)).json()["keys"]
+
+    assert await store("planned", "?dry_run=true") == ["pulumi.A.1"]
+    keys = [await store(value) for value in ("first", "second", "first")]
+
+    assert keys == [["pulumi.A.1"], ["pulumi.A.2"], ["pulumi.A.1"]]
+    assert world.secret_storage.read(OWN) == {"pulumi.A.1": b"first", "pulumi.A.2": b"second"}
+    assert world.revisions() == [1, 1]
+
+
+async def test_change_reaches_the_revisions_of_durable_runs(world):
+    def deploy(digit):
+        world.deploy_image(LEFT, digit, Durable())
+        world.observe()
+
+    for digit in "23":
+        await asyncio.to_thread(deploy, digit)
+
+    assert (await world.outcome(await world.submit(KEY="new")))["status"] == "applied"
+
+    state = world.automation.deps.state(LEFT)
+    continuing = [revisions.follow_restarts(state, state.find_deployment(number)) for number in (2, 3)]
+    assert [each.number for each in continuing] == [2, 4]
+    assert world.automation.deps.services.replaced_revisions == {"r2"}

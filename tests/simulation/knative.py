@@ -217,6 +217,9 @@ class ApiClient(fakes.Services):
     def list_ping_sources(self, function):
         return []
 
+    def delete_pods(self, function, revisions):
+        """The model has no pods."""
+
     def allow_scale_to_zero(self, function, revisions):
         pass
 

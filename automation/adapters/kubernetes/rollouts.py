@@ -57,6 +57,12 @@ class KubernetesRollouts(NamespaceClient):
             return True
         return False
 
+    def delete_pods(self, function: FunctionId, revisions: Collection[str]) -> None:
+        for pod in self._list(self._pods, function.selector):
+            if pod["metadata"]["labels"].get("serving.knative.dev/revision") in revisions:
+                with translate_errors("cannot delete a pod"), contextlib.suppress(NotFound):
+                    self._client.delete(f"{self._pods}/{pod['metadata']['name']}", {})
+
     def list_revisions(self, function: FunctionId) -> list[dict[str, Any]]:
         return self._list(self._revisions, function.selector)
 
