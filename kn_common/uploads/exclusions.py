@@ -62,8 +62,7 @@ def find_excluded(
         names = [path.removeprefix(prefix) for path in paths if lines and path.startswith(prefix)]
         for name, is_excluded in _apply(Patterns(lines), names):
             (excluded.add if is_excluded else excluded.discard)(prefix + name)
-        # `!config/` and `!config/*` do not name a credential file.
-        naming = Patterns(line for line in lines if line[0] == "!" and line.rpartition("/")[2].strip("!*? "))
+        naming = Patterns(_list_naming_lines(lines))
         credentials -= {
             prefix + name for name in names if prefix + name in credentials and naming.find_last(name) >= 0
         }
@@ -107,6 +106,17 @@ def _find_credentials(paths: Iterable[str]) -> set[str]:
         return any(is_listed(f"{name}/") for name in set(names[:-1]) if name.startswith("."))
 
     return {path for path in paths if is_credential(path.lower().split("/"))}
+
+
+def _list_naming_lines(lines: Iterable[str]) -> list[str]:
+    """Return the `!` lines that can name a credential file. `!*.env` does, unlike `!*.json` or `!lib/*`."""
+    patterns = [line[1:].rstrip() for line in lines if line[0] == "!"]
+    explicit = _find_credentials(patterns)
+    return [
+        pattern
+        for pattern in patterns
+        if pattern in explicit or set("*?[").isdisjoint(posixpath.basename(pattern))
+    ]
 
 
 def _apply(patterns: Patterns, paths: Collection[str]) -> Iterator[tuple[str, bool]]:

@@ -9,7 +9,7 @@ import os
 import posixpath
 import shutil
 import tempfile
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
@@ -73,13 +73,25 @@ def _excluded_in_ignored_folder(folder: Path, paths: Collection[str]) -> set[str
 
 
 def ignored_by_name(folder: Path, paths: Iterable[str], exempt_name: str = _ANY_NAME) -> set[str]:
-    """Return the files that Git's patterns ignore by name, in any folder.
+    """Return the files that Git's patterns ignore by their own path, or by their name in any folder.
 
     Patterns that also match `exempt_name` are skipped.
     """
-    lines = (line for directory in reversed(folders_up_to_root(folder)) for line in _patterns_for(directory))
-    patterns = Patterns(line for line in lines if not Patterns([line]).is_ignored(exempt_name))
-    return {path for path in paths if patterns.is_ignored(posixpath.basename(path))}
+
+    @functools.cache
+    def read(directory: Path) -> Patterns:
+        lines = _patterns_for(directory)
+        return Patterns(
+            line for line in lines if not Patterns([posixpath.basename(line)]).is_ignored(exempt_name)
+        )
+
+    parents = folders_up_to_root(folder)
+    by_name = Patterns(line for directory in reversed(parents) for line in read(directory).lines)
+    return {
+        path
+        for path in paths
+        if by_name.is_ignored(posixpath.basename(path)) or _matches(folder / path, "", parents[-1], read)
+    }
 
 
 def _list_ignored(folder: Path, is_trusted: bool) -> list[str] | None:
@@ -106,16 +118,19 @@ def _ignored_by_patterns(folder: Path, paths: Collection[str], root: Path) -> se
 
     @functools.cache
     def is_ignored(path: Path, suffix: str) -> bool:
-        decisions = (
-            read(directory).is_ignored(path.relative_to(directory).as_posix() + suffix)
-            for directory in path.parents
-            if directory.is_relative_to(root)
-        )
-        return path != root and (
-            is_ignored(path.parent, "/") or next((each for each in decisions if each is not None), False)
-        )
+        return path != root and (is_ignored(path.parent, "/") or _matches(path, suffix, root, read))
 
     return {path for path in paths if is_ignored(folder / path, "")}
+
+
+def _matches(path: Path, suffix: str, root: Path, read: Callable[[Path], Patterns]) -> bool:
+    """Return whether a file or a folder/ itself is ignored. The nearest ignore file that matches decides."""
+    decisions = (
+        read(directory).is_ignored(path.relative_to(directory).as_posix() + suffix)
+        for directory in path.parents
+        if directory.is_relative_to(root)
+    )
+    return next((each for each in decisions if each is not None), False)
 
 
 def repository_of(folder: Path) -> Path | None:

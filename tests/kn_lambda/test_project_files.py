@@ -93,6 +93,14 @@ VERSIONS = PARSER | {".python-version": "3.13", "app/.nvmrc": "24", "out/.nvmrc"
 @cases(
     main=(MAIN, "dist/a.pem dist/.env", "dist/ *.pem build lib", "", "build/ dist/.env dist/a.pem"),
     compiled=(COMPILED, "local.json secrets/a.js", "*.js local.json secrets/", "", "local.json secrets/"),
+    by_path=(
+        COMPILED | {"keys/.gitignore": "own.js"},
+        "conf/a conf/local.js keys/own.js",
+        "/index.js lib/*.js conf/local.js",
+        "",
+        "conf/local.js keys/own.js",
+    ),
+    by_path_in_folder=(MAIN, "dist/lib/key.json", "dist/* dist/lib/key.json", "", "dist/lib/key.json"),
     handler=(handlers("build/app/main.py"), "build/app/lib.py", "build", "build.app.main.handler", ""),
     requirements=(
         WHEELS,

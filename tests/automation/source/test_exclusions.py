@@ -36,6 +36,11 @@ def deployed(files):
     utf16=({".funcignore": "Grüße\n".encode("utf-16")}, "", "Grüße"),
     named=({".funcignore": "!/.env\n!conf/*.env"}, ".env conf/a.env", ".env.local lib/.env"),
     not_named=({".funcignore": "!conf/\n!lib/*\n!**"}, "conf/a lib/a", "conf/.env lib/.netrc .env"),
+    allowed_kinds=(
+        {".funcignore": "*\n!*.py\n!*.json\n!*.toml\n!.*"},
+        "a.json a.toml",
+        "a.txt .env .env.json local.settings.json .streamlit/secrets.toml",
+    ),
     excluded_again=({".funcignore": "!.env\nlib/"}, ".env", "lib/.env"),
     order=({".funcignore": "!*.json\nkeys/\n!keys/public.pem"}, "a.json keys/public.pem", "keys/a.json"),
     nested=({".funcignore": "*.csv", "lib/.funcignore": "!a.csv\n/own"}, "lib/a.csv own", "a.csv lib/own"),
