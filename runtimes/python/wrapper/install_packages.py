@@ -93,9 +93,10 @@ def install_within(locks: Sequence[str], file: str, *command: str) -> None:
         for lock in locks:
             reject_other_versions(file, lock)
             print(f"installing dependencies from {file}, constrained by {lock}", flush=True)  # noqa: T201
-            # A lock file has several versions of a package if they depend on the platform.
+            # A lock file has several versions of a package if they depend on the platform. A range cannot
+            # have a local label, as in 2.5.1+cpu.
             lines = (
-                f"{name}>={min(versions, key=Version)},<={max(versions, key=Version)}"
+                f"{name}>={min(map(Version, versions)).public},<={max(map(Version, versions)).public}"
                 if len(versions) > 1
                 else f"{name}=={min(versions)}"
                 for name, versions in read_locked_versions(lock).items()

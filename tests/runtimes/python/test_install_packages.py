@@ -2,8 +2,10 @@
 
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
 
 from runtimes.python.wrapper import install_packages
 from runtimes.python.wrapper.install_packages import override_python_constraint
@@ -78,6 +80,19 @@ def test_requirements_are_held_to_the_lock_file(tmp_path, lock):
 
     assert install("tea.cup>=2\ntea-cup==1; os_name == 'nt'").stdout.endswith(f"{lock}\ntea-cup==3.10\n")
     assert f"requirements.txt requires tea.cup==2.10, but {lock} has 3.10" in install("tea.cup==2.10").stderr
+
+
+def test_locked_versions_of_several_platforms_are_a_valid_constraint(tmp_path, monkeypatch):
+    lock, constraints = PACKAGE + PACKAGE.replace("3.10", "3.10+cpu"), []
+    monkeypatch.chdir(write(tmp_path, {"requirements.txt": "tea-cup", "uv.lock": lock}))
+    monkeypatch.setattr(install_packages, "VENV", tmp_path / "venv")
+    monkeypatch.setattr(
+        install_packages, "run", lambda *words: constraints.append(Path(words[-1]).read_text())
+    )
+
+    install_packages.install_within(["uv.lock"], "requirements.txt", "pip")
+
+    assert "3.10+cpu" in Requirement(*constraints).specifier
 
 
 @pytest.mark.parametrize("before", [{"tea-cup": {"2.10"}}, {"other": {"1"}}])
