@@ -97,9 +97,10 @@ class Search:
         """All functions with such a name, including the fallbacks that do not count."""
         self.running = self._find_running(running)
         """The function that the deployed handler calls in this code, if it has one."""
+        self.entries = self._list_entries()
+        """The functions that count."""
 
-    def list_entries(self) -> list[EntryFunction]:
-        """Return the functions that count."""
+    def _list_entries(self) -> list[EntryFunction]:
         found = [each for each in self.functions if each.is_handler or self._is_expected(each)]
         found = found or [each for each in self.functions if each.path == self._by_name]
         counted, modules = set(found), {each.module for each in found}

@@ -86,42 +86,52 @@ def select(
     if is_stored and recorded.path and not (program and program.language is GO):
         return Selection(replace(_to_handler(EntryFunction(*recorded[:2])), reason=reason), version)
     search = Search(code, language, by_name.entry if by_name and not program else "", recorded)
-    entries = search.list_entries()
-    chosen = _apply_table(search, entries)
     if program and not search.running and not _has_own_handler(code, language, program, search):
-        unused = [each for each in entries if each.is_handler]
-        return Selection(program, DETECTION_VERSION, _describe_unused(code, unused))
+        unused = [each for each in search.entries if each.is_handler]
+        return Selection(program, notes=_describe_unused(code, unused))
     if not (by_name or search.running) and (not search.functions or _has_web_member(code, language)):
         raise rejection  # The caller serves that member, and not a script beside it.
-    # Most modules have a default export, so one that does not count is no suggestion.
-    listed = entries or [each for each in search.functions if each.name != "default"]
-    if by_name and not listed:
+    if chosen := _apply_table(search):
+        return _select_function(code, language, search, chosen, recorded, reason)
+    choices = _list_choices(code, search)
+    if by_name and not choices:
         return Selection(by_name)  # Its validation or its wrapper explains what the file lacks.
-    if chosen is None:
-        choices = [(each.path, _label(code, each)) for each in listed]
-        needs_language = len({label for _, label in choices}) < len(choices)
-        if not by_name and (needs_language or not listed or isinstance(rejection, AmbiguousEntryPoint)):
-            raise rejection
-        raise ambiguity_error(choices)
+    needs_language = len({setting for _, setting in choices}) < len(choices)
+    if not by_name and (needs_language or not choices or isinstance(rejection, AmbiguousEntryPoint)):
+        raise rejection
+    raise ambiguity_error(choices)
+
+
+def _apply_table(search: Search) -> EntryFunction | None:
+    """Return the entry function that runs, or None if the project leaves that open."""
+    if len(search.entries) == 1:
+        return search.entries[0]
+    for function in search.entries:
+        if all(_outranks(search, function, other) for other in search.entries if other != function):
+            return function
+    return search.running
+
+
+def _select_function(
+    code: Code, language: str | None, search: Search, chosen: EntryFunction, recorded: Running, reason: str
+) -> Selection:
+    """Return the selection for the table's choice. `reason` explains why the recorded file runs."""
     if search.running:  # An event handler stays one.
         handler = replace(_to_handler(chosen), reason=reason if chosen.path == recorded.path else "")
     elif _is_program(handler := languages.detect(code, language, match=_to_handler(chosen))):
         return Selection(handler)
     if not (chosen.is_handler or chosen == search.running):
         _reject_unusable_files(code, search, chosen, recorded)
-    rivals = [each for each in entries if each != chosen and not _outranks(search, chosen, each)]
+    rivals = [each for each in search.entries if each != chosen and not _outranks(search, chosen, each)]
     version = _RUNS_HANDLER if chosen.is_handler and not chosen.is_imported else DETECTION_VERSION
     return Selection(handler, version, _describe_unused(code, rivals, has_handler=True))
 
 
-def _apply_table(search: Search, entries: Sequence[EntryFunction]) -> EntryFunction | None:
-    """Return the entry function that runs, or None if the project leaves that open."""
-    if len(entries) == 1:
-        return entries[0]
-    outermost = (
-        each for each in entries if all(_outranks(search, each, other) for other in entries if other != each)
-    )
-    return next(outermost, search.running)
+def _list_choices(code: Code, search: Search) -> list[tuple[str, str]]:
+    """Return the file and the handler setting of each function that the user may have meant."""
+    # Most modules have a default export, so one that does not count is no suggestion.
+    functions = search.entries or [each for each in search.functions if each.name != "default"]
+    return [(each.path, _label(code, each)) for each in functions]
 
 
 def _outranks(search: Search, handler: EntryFunction, other: EntryFunction) -> bool:
