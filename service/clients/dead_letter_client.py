@@ -75,7 +75,7 @@ class DeadLetterGateway:
     """Forwards requests to the dead-letter service, if a URL is configured. Not thread-safe.
 
     That service has no access to the cluster or to function records. This class therefore adds the reasons
-    for process exits, and removes masked data.
+    for process exits, and removes the data that the reader may not see.
     """
 
     def __init__(

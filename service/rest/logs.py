@@ -163,7 +163,7 @@ def _parse_query(request: Request, allowed: Mapping[str, Syntax], run: Query) ->
 
 
 class _VisibleLog:
-    """A function's log, redacted for one reader. Masks are rechecked for each chunk of a stream."""
+    """A function's log, redacted for one reader."""
 
     def __init__(self, log: Log[LogBatch], access: DataAccess, throttle: Throttle) -> None:
         self._log = log
