@@ -61,6 +61,12 @@ function writeSuccess(context, durationMs, http) {
   else timer ??= setTimeout(flush, FLUSH_MS).unref();
 }
 
+/** Write a preformatted line, regardless of the log level. */
+function writeLine(line) {
+  flush();
+  emit(line);
+}
+
 /** Write the buffered lines. */
 function flush() {
   clearTimeout(timer);
@@ -193,4 +199,4 @@ function timestamp() {
   return `${secondText}${String(time - epochSecond * 1000).padStart(3, '0')}Z`;
 }
 
-module.exports = { configure, flush, logger, quoted, write, writeBackgroundError, writeSuccess };
+module.exports = { configure, flush, logger, quoted, write, writeBackgroundError, writeLine, writeSuccess };
