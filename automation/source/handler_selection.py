@@ -88,7 +88,7 @@ def select(
     search = Search(code, language, by_name.entry if by_name and not program else "", recorded)
     if program and not search.running and not _has_own_handler(code, language, program, search):
         unused = [each for each in search.entries if each.is_handler]
-        return Selection(program, notes=_describe_unused(code, unused))
+        return Selection(program, DETECTION_VERSION, _describe_unused(code, unused))
     if not (by_name or search.running) and (not search.functions or _has_web_member(code, language)):
         raise rejection  # The caller serves that member, and not a script beside it.
     if chosen := _apply_table(search):
@@ -120,7 +120,7 @@ def _select_function(
         handler = replace(_to_handler(chosen), reason=reason if chosen.path == recorded.path else "")
     elif _is_program(handler := languages.detect(code, language, match=_to_handler(chosen))):
         return Selection(handler)
-    if not (chosen.is_handler or chosen == search.running):
+    if chosen != search.running:
         _reject_unusable_files(code, search, chosen, recorded)
     rivals = [each for each in search.entries if each != chosen and not _outranks(search, chosen, each)]
     version = _RUNS_HANDLER if chosen.is_handler and not chosen.is_imported else DETECTION_VERSION
@@ -220,7 +220,7 @@ def _label(code: Code, function: EntryFunction) -> str:
 
 
 def _reject_unusable_files(code: Code, search: Search, chosen: EntryFunction, recorded: Running) -> None:
-    """Raise AmbiguousEntryPoint if a fallback would stand in for a handler that is mistyped or missing."""
+    """Raise AmbiguousEntryPoint if a helper would stand in for a handler that is mistyped or missing."""
     lost = "" if recorded.may_be_fallback else posixpath.splitext(recorded.path)[0]
     stems = "|".join(map(re.escape, filter(None, ("handler", "lambda_function", lost))))
     pattern = re.compile(rf"(?:{stems})\.(?:py|[cm]?[jt]s)(?:\.txt)?", re.IGNORECASE)
@@ -232,7 +232,11 @@ def _reject_unusable_files(code: Code, search: Search, chosen: EntryFunction, re
     }
     stem = posixpath.splitext(chosen.path)[0]
     if paths := [
-        path for path in meant - search.list_reached(chosen.path) if posixpath.splitext(path)[0] != stem
+        path
+        for path in meant
+        if posixpath.splitext(path)[0] != stem
+        and path not in search.list_reached(chosen.path)
+        and (not chosen.is_handler or chosen.path in search.list_reached(path))
     ]:
         raise AmbiguousEntryPoint(
             f"no handler was found in {list_paths(sorted(paths))}; check the file's name and its function "

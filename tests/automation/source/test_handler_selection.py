@@ -165,6 +165,14 @@ def test_helper_does_not_stand_in_for_an_unusable_handler(path, text):
         select(code(HELPER | {path: text}))
 
 
+@cases(("handler.py", ""), ("app.py", "app.handler"))
+def test_imported_handler_does_not_stand_in_for_a_mistyped_one(path, running):
+    files = code(TRANSFER | {path: "import transfer\ndef handlr(block): ..."})
+
+    with expect_error(f"no handler was found in {path}; … to transfer.handler", UnknownLanguage):
+        select(files, running=running, version=select(code(TRANSFER)).version)
+
+
 def test_helper_does_not_stand_in_for_a_running_handler_that_is_lost():
     version = select(code(HELPER | {"app.py": IMPORT + PY})).version
 
