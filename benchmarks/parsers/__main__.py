@@ -21,7 +21,7 @@ from automation.background.log_collector import FLUSH_SECONDS
 from benchmarks.delivery.load import repeat
 from benchmarks.measure import Measured, options, percentiles, publish
 from benchmarks.parsers import fleet
-from benchmarks.parsers.backend import LARGE_BYTES, SMALL_BYTES, Block
+from benchmarks.parsers.backend import SMALL_BYTES, Block
 from benchmarks.parsers.best_celery import compare_with_best_celery
 from benchmarks.parsers.celery_peer import TUNED, USUAL, Celery, start_celery
 from benchmarks.parsers.costs import measure_cpu_ms, measure_idle_cores, price_requests, read_cpu_seconds
@@ -56,6 +56,7 @@ MAXIMA: Final = {
 }
 MINIMA: Final = {"concurrent_callbacks": 40}
 _PODS, _FLEET = "pods", "fleet"
+_LARGE_BYTES: Final = 60_000
 _FAULTY_TENANTS: Final = 5
 """The number of broken parsers, and also of the tenants whose results are refused."""
 _ROUNDS: Final = 3
@@ -134,7 +135,7 @@ async def measure(environment: Environment, celery: Celery, tenants: Sequence[st
     requests.clear()
     before, started_at, earlier_blocks = read_cpu_seconds(processes), time.monotonic(), len(blocks)
     results = await measure_capacity(environment)
-    large = await compare_cpu(environment, celery, idle_cores, LARGE_BYTES, _SHORT_BLOCKS)
+    large = await compare_cpu(environment, celery, idle_cores, _LARGE_BYTES, _SHORT_BLOCKS)
     results |= await compare_cpu(environment, celery, idle_cores, SMALL_BYTES, _LONG_BLOCKS)
     results |= {f"large_{name}": value for name, value in large.items()}
     baseline = await environment.send_blocks(_FAULT_BLOCKS)

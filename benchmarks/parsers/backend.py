@@ -24,7 +24,6 @@ SOURCE: Final = "chain"
 _SECRET: Final = os.urandom(32)
 CALLBACK_KEY: Final = f"whsec_{base64.b64encode(_SECRET).decode()}"
 SMALL_BYTES: Final = 600
-LARGE_BYTES: Final = 60_000
 _LOG_BYTES: Final = 145
 
 

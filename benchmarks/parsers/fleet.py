@@ -10,7 +10,7 @@ from typing import Final
 
 from automation.background.log_collector import FLUSH_SECONDS
 from benchmarks.measure import Measured, percentiles
-from benchmarks.parsers.backend import LARGE_BYTES, Block
+from benchmarks.parsers.backend import Block
 from benchmarks.parsers.costs import measure_cpu_ms, measure_idle_cores
 from benchmarks.parsers.environment import (
     BACKEND,
@@ -38,7 +38,9 @@ _CLEANUP_SECONDS: Final = 480
 """Longer than the consumer keeps an unused queue."""
 _REJECTIONS_IN_A_ROW: Final = 5
 """Fewer can also mean that the machine is overloaded."""
-_MAX_LARGE_BLOCKS: Final = 200
+_LARGE_ENTRIES: Final = 1400
+"""The entries in a result of about 200 kB."""
+_MAX_LARGE_BLOCKS: Final = 100
 _OUR_ROLES: Final = (CONTROL_PLANE, BACKGROUND, CONSUMER, DEAD_LETTERS, RABBITMQ, BACKEND)
 _LIMITS_MIB: Final = {
     **dict.fromkeys((CONTROL_PLANE, BACKGROUND), CAPACITIES["prd"].service.memory_limits),
@@ -135,7 +137,7 @@ async def _measure_full_room(fleet: Environment) -> Measured:
     backend.refused_tenants = frozenset(TENANTS)
     while not blocks or any(block.tenants for block in blocks[-_REJECTIONS_IN_A_ROW:]):
         assert len(blocks) < _MAX_LARGE_BLOCKS, "the platform accepts more than it has room for"
-        blocks += await backend.stream(fleet.client, backend.block_seconds, LARGE_BYTES)
+        blocks += await backend.stream(fleet.client, backend.block_seconds, entries=_LARGE_ENTRIES)
         print(
             json.dumps({"blocks": len(blocks), "peak_mib": _read_peak_mib(fleet.list_processes())}),
             flush=True,

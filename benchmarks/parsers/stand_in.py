@@ -123,7 +123,8 @@ class StandInPod:
             metadata=call.metadata,
             cold_start=False,
         )
-        result = json.dumps({"block": call.data["block"], "eventEntries": call.data["logs"][:1]})
+        entries = call.data["logs"][:1] * call.data.get("entries", 1)
+        result = json.dumps({"block": call.data["block"], "eventEntries": entries})
         outcome = Outcome(result, None, _DURATION_MS / 1000)
         self._sender.recorder.add(request, call.data, context, outcome)
         self._sender.add(context, _DURATION_MS, None)
