@@ -130,7 +130,7 @@ class StandInPod:
         self._sender.add(context, _DURATION_MS, None)
         self._sender.has_records.set()
         self._log(context)
-        reply = replies.build_reply(context, outcome, memory_used_mb=20, debug=False)
+        reply = replies.build_reply(context, outcome, memory_used_mb=20, debug=False, is_application=False)
         return web.Response(body=reply.body, headers=dict(line.split(": ", 1) for line in reply.headers))
 
     def read_log(self, since: str) -> str:

@@ -34,9 +34,9 @@ class Reply(NamedTuple):
     status: int
     attributes: Mapping[str, str]
     body: dict[str, Any]
+    """Has a `result` or an `error`, unless a durable run has not finished."""
     has_own_status: bool = False
     """Whether the handler itself has returned the result's status."""
-    """Has a `result` or an `error`, unless a durable run has not finished."""
 
 
 @dataclass
