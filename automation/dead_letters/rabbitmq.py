@@ -103,6 +103,8 @@ class RabbitmqDeadLetterStore:
             )
 
     async def publish(self, event: AmqpMessage) -> None:
+        if not self._settings.internal_queue:
+            event = escape_message(event)
         async with self._translate_errors("events"):
             exchange = self._settings.target_exchange
             await self._connection.publish(

@@ -9,7 +9,6 @@ import os
 from pathlib import Path
 from typing import Any
 
-from automation.events.field_readers import header_attributes
 from automation.events.http_binding import is_json
 from automation.events.json_text import JsonText, encode
 from local.emulator.eventing.messages import Message
@@ -47,8 +46,7 @@ class DeadLetters:
 
 def _encode_event(event: Message) -> JsonText:
     """Return an event as a dead-letter sink reads it, in the JSON event format."""
-    headers = {name: text.encode().decode("latin-1") for name, text in event.to_http().headers.items()}
-    attributes = {**event.attributes, **header_attributes(headers)}
+    attributes = event.decode_attributes()
     if event.data is None:
         return encode(attributes)
     if is_json(attributes.get("datacontenttype", "application/json")):

@@ -93,7 +93,7 @@ class Delivery:
 
     def _build_outcome(self, dead_letter: Message) -> Message | None:
         """Return the event that a cluster's dead-letter service publishes for a failed invocation."""
-        attributes, data = dead_letter.attributes, dead_letter.data or b""
+        attributes, data = dead_letter.decode_attributes(), dead_letter.data or b""
         outcome = build_local_outcome(
             attributes, data, now(), has_automatic_replay=self._has_automatic_replay
         )

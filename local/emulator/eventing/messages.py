@@ -18,6 +18,7 @@ from cloudevents.core.bindings import http
 from cloudevents.core.exceptions import CloudEventValidationError
 from cloudevents.core.v1.event import CloudEvent
 
+from automation.events.field_readers import header_attributes
 from automation.events.http_binding import BATCH, PREFIX, STRUCTURED, is_json, is_structured, media_type
 from automation.events.json_members import read_items, read_members
 from local.emulator.objects import Json
@@ -52,6 +53,11 @@ class Message:
             for name, value in attributes.items()
         }
         return http.HTTPMessage(headers, self.data or b"")
+
+    def decode_attributes(self) -> dict[str, str]:
+        """Return the attributes as a receiver reads them from the headers."""
+        headers = {name: text.encode().decode("latin-1") for name, text in self.to_http().headers.items()}
+        return {**self.attributes, **header_attributes(headers)}
 
     def to_entry(self) -> Json:
         """Return the message as an entry of the journal."""
