@@ -393,7 +393,8 @@ def _data() -> Iterator[ParityCase]:
         for kind, body, why in REJECTED_BODIES:
             yield _named(mode, kind, body), make(kind, body), rejected(400, why)
         for kind in FORMS if mode != "call" else ():
-            yield _named(mode, kind), make(kind, b"a=1"), handler_gets({"bytes": b"a=1".hex()})
+            boundary = {"datacontenttype": kind} if kind.startswith("multipart/") else {}
+            yield _named(mode, kind), make(kind, b"a=1"), handler_gets({"bytes": b"a=1".hex()}, **boundary)
 
 
 def _compressed() -> Iterator[ParityCase]:

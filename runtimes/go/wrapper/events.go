@@ -319,7 +319,9 @@ func decodeBinaryOrPlain(header http.Header, mediaType string) (*event, error) {
 		attributes["datacontenttype"] = cmp.Or(mediaType, jsonData)
 		return &event{attributes: attributes, data: jsonNull}, nil
 	}
-	if mediaType != "" {
+	if strings.HasPrefix(mediaType, "multipart/") { // it cannot be read without its boundary
+		attributes["datacontenttype"] = header.Get("Content-Type")
+	} else if mediaType != "" {
 		attributes["datacontenttype"] = mediaType
 	}
 	return &event{attributes: attributes, data: jsonNull}, validateAttributes(attributes, "the header ce-")

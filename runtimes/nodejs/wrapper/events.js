@@ -157,7 +157,8 @@ function decodeBinaryOrPlain(headers, mediaType, body, newId) {
     const ids = { specversion: '1.0', id: newId(), source: DIRECT_SOURCE, type: DIRECT_TYPE };
     return { envelope: { ...ids, datacontenttype: mediaType || JSON_DATA, extensions: {} }, data };
   }
-  if (mediaType) attributes.datacontenttype = mediaType;
+  // Multipart data cannot be read without its boundary.
+  if (mediaType) attributes.datacontenttype = mediaType.startsWith('multipart/') ? headers['content-type'] : mediaType;
   return { envelope: buildEnvelope(attributes, 'the header ce-'), data };
 }
 

@@ -211,8 +211,9 @@ def _decode_binary_or_plain(
         if media_type == "text/plain" and isinstance(data, str) and _is_object(data):  # Browsers' default.
             raise InvalidEvent("content type 'text/plain': the body is JSON; send it as application/json")
         return envelope, data
-    if media_type:
-        attributes["datacontenttype"] = media_type
+    if media_type:  # Multipart data cannot be read without its boundary.
+        is_multipart = media_type.startswith("multipart/")
+        attributes["datacontenttype"] = headers["content-type"] if is_multipart else media_type
     data = _decode_body(body, media_type, headers.get("content-type", ""))
     return _build_envelope(attributes, "the header ce-{}"), data
 
