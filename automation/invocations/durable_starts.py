@@ -108,6 +108,8 @@ def _read_charset(content_type: str) -> str:
     """Return the charset as the runtime wrappers interpret it. Raises LookupError."""
     match = CHARSET.search(content_type)
     name = codecs.lookup(match[2]).name if match else "utf-8"
+    if name in ("idna", "punycode"):  # They are no charsets, and take quadratic time.
+        raise LookupError(name)
     return {"ascii": "utf-8", "iso8859-1": "cp1252"}.get(name, name)
 
 

@@ -14,6 +14,8 @@ _GZIP_WBITS = 31
 _CHARSET = re.compile(r"""charset\s*=\s*["']?([\w.:-]+)""", re.IGNORECASE)
 _SUPERSETS = {"ascii": "utf-8", "iso8859-1": "cp1252"}
 """Clients use these names for the larger charsets."""
+_NO_CHARSETS = ("idna", "punycode")
+"""Python's codecs for host names, which take quadratic time."""
 
 
 def decompress(body: bytes, encoding: str) -> bytes:
@@ -41,6 +43,6 @@ def decode_text(body: bytes, content_type: str) -> str | bytes:
     match = _CHARSET.search(content_type)
     try:
         charset = codecs.lookup(match[1]).name if match else "utf-8"
-        return body.decode(_SUPERSETS.get(charset, charset))
+        return body if charset in _NO_CHARSETS else body.decode(_SUPERSETS.get(charset, charset))
     except (LookupError, UnicodeError):
         return body

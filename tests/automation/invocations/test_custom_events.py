@@ -205,6 +205,7 @@ def parse_via_wrapper(headers, body):
     named("grün".encode(), "text/plain"),
     named("grün €".encode("cp1252"), "text/plain; charset=iso-8859-1"),
     named("cafe".encode("utf-16-le"), "text/plain; charset=utf-16le"),
+    named(b"tea", "text/plain; charset=punycode"),
     *[named(body, kind) for body in (b"", b"\xff") for kind in ("text/plain", "image/png")],
     named(b'{"a": 1}', "application/vnd.shop+json; charset=utf-8"),
     structured(data={"order": "grün"}),
