@@ -17,6 +17,7 @@ from kn_lambda.config.settings import resolve_settings
 from kn_lambda.terminal.output import Output
 from tests.automation.durable.sample_function import SampleFunction, newer, renamed
 from tests.automation.tables import cases
+from tests.service.rest_harness import TOKEN
 
 FAILS = "fails later 1 1 a2 KeyError: 'price'"
 CODE = """
@@ -38,6 +39,7 @@ async def shop(serve, automation, tokens, terminal):
     with contextlib.closing(SampleFunction()) as shop:
         automation.durable_runs = DurableRuns(shop.executions, shop.functions, 1)
         automation.durable_checks = shop.checks
+        tokens.write_text(f"{TOKEN} rights=read,data")
         shop.kn = await terminal(serve(api_tokens_file=tokens))
         yield shop
 

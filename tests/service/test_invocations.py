@@ -41,7 +41,7 @@ def world(make):
     world.automation.subscribers.replace(
         {FunctionId("tp1", "mail"): Subscription('[{"type": "invoice.made"}]')}
     )
-    world.write_tokens("", *TOKEN_LINES.values())
+    world.write_tokens("rights=read,data", *TOKEN_LINES.values())
     return world
 
 

@@ -100,7 +100,7 @@ async def test_other_subscribers_get_the_stopped_event(make):
 
 @cases(("", "allowLoop"), ("p1", "a chain of 100"))
 async def test_status_reports_the_loop_until_the_next_deployment(may_circle, reason, make):
-    world = make()
+    world = make(holder="rights=read,data")
     await world.deploy()
     world.ready()
     client = client_of(world)
