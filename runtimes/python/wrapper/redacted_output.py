@@ -83,7 +83,7 @@ def install() -> None:
 
     for stream in (sys.stdout, sys.stderr):
         _filters.append(_LineFilter(stream.buffer.write))
-        stream.buffer.write = _filters[-1].write  # type: ignore[method-assign, assignment]
+        stream.buffer.write = _filters[-1].write  # type: ignore[method-assign]
     get_handles = subprocess.Popen._get_handles  # type: ignore[attr-defined]
 
     @functools.wraps(get_handles)
@@ -96,7 +96,8 @@ def install() -> None:
 
 def flush() -> None:
     """Write what is held back, before the process exits."""
-    for each in (*_pipes.values(), *_filters):
+    holders: list[_Pipe | _LineFilter] = [*_pipes.values(), *_filters]
+    for each in holders:
         with contextlib.suppress(OSError, ValueError):
             each.flush()
     for stream in (sys.__stdout__, sys.__stderr__) if _filters else ():
@@ -107,8 +108,8 @@ def flush() -> None:
 
 def _choose_output(requested: Any, inherited: int) -> Any:
     """Return a pipe in place of an argument of `Popen` that means a standard stream."""
-    target = inherited if requested is None else requested
-    target = {sys.__stdout__: 1, sys.__stderr__: 2}.get(target, target)
+    descriptors: dict[object, int] = {sys.__stdout__: 1, sys.__stderr__: 2, None: inherited}
+    target = descriptors.get(requested, requested)
     if target not in (1, 2):
         return requested
     if target not in _pipes:

@@ -148,11 +148,13 @@ def test_own_handler_can_format_request_id(invoke):
 
 def test_own_handler_gets_unchanged_records(invoke):
     configuration = (
-        "def show(_, record): print(record.name, record.getMessage(), hasattr(record, 'aws_request_id'))\n"
+        "def show(_, record):  # In capitals, because a printed secret is redacted.\n"
+        "    print(record.name, record.getMessage().upper(), hasattr(record, 'aws_request_id'))\n"
         "use('%(aws_request_id)s'), root.addHandler(subclass(logging.Handler, emit=show)())"
     )
     function, _ = invoke(configuration, "logging.error(secret); context.logger.info('seen')")
-    assert {f"root {SECRET} False", "function seen False", "wrapper ready False"} <= set(function.printed())
+    expected = {f"root {SECRET.upper()} False", "function SEEN False", "wrapper READY False"}
+    assert expected <= set(function.printed())
 
 
 @pytest.mark.parametrize(
