@@ -39,7 +39,7 @@ async def shop(serve, automation, tokens, terminal):
     with contextlib.closing(SampleFunction()) as shop:
         automation.durable_runs = DurableRuns(shop.executions, shop.functions, 1)
         automation.durable_checks = shop.checks
-        tokens.write_text(f"{TOKEN} rights=read,data")
+        tokens.write_text(f"{TOKEN} rights=operate,data")
         shop.kn = await terminal(serve(api_tokens_file=tokens))
         yield shop
 
