@@ -3,7 +3,7 @@
 import pytest
 
 from components import naming
-from components.manifests.broker import name_exchange
+from components.manifests.broker import name_dead_letter_exchange, name_exchange
 from components.manifests.schedule import PING, SCHEDULE_EXTENSION
 from components.settings import EVENT_TYPES, RESPONSES, SettingsError
 from tests.components.pulumi_mocks import environment, parse
@@ -18,7 +18,7 @@ def list_filters(declared):
         for trigger in declared.of_kind("Trigger").values()
     }
     for name, binding in declared.of_kind("Binding").items():
-        if name.startswith("platform-eventing"):
+        if name.startswith("platform-eventing") and "dead-letters" not in name:
             attributes = dict(binding["spec"]["arguments"])
             assert attributes.pop("x-match") == "all"
             filters[binding["spec"]["destination"].split(".")[1]].append(attributes)
@@ -76,6 +76,16 @@ def test_outcome_callbacks_get_their_own_trigger_and_a_way_to_the_receiver():
     ]
     with pytest.raises(SettingsError, match="set the secret outcomeCallbackKey"):
         parse(outcomeCallbackUri=keys["outcomeCallbackUri"])
+
+
+def test_dead_letters_of_the_broker_are_queued_unless_the_stack_has_its_own_sink():
+    name = "platform-eventing-dead-letters-binding"
+
+    spec = environment().of_kind("Binding")[name]["spec"]
+
+    assert (spec["destination"], spec["arguments"]) == ("lambda-dlq-queue-dev-incoming", {"x-match": "all"})
+    assert name not in environment(deadLetterUri="http://letters.test").of_kind("Binding")
+    assert name_dead_letter_exchange("own", "short", UID) == f"b.own.short.dlx.{UID}"
 
 
 def test_update_waits_for_every_trigger_and_binding():
