@@ -43,11 +43,14 @@ class Network(BaseComponent):
 
     def _add_with_api_server(self, name: str, key: str, policy: Manifest) -> None:
         """Add a policy that also allows the current addresses of the API server."""
-        rules = policy["spec"]["egress"]
-        egress = query_cluster(list_addresses, self).apply(
-            lambda addresses: [*rules, *manifests.to_addresses(addresses or ())]
-        )
-        check = [create_check_hook(f"{name}-api-server", _require_api_server, self)]
+        rules, declared = policy["spec"]["egress"], list[tuple[str, int]]()
+
+        def add_addresses(addresses: list[tuple[str, int]] | None) -> list[Manifest]:
+            declared.extend(addresses or ())
+            return [*rules, *manifests.to_addresses(declared)]
+
+        egress = query_cluster(list_addresses, self).apply(add_addresses)
+        check = [create_check_hook(f"{name}-api-server", lambda client, _: _verify(client, declared), self)]
         policy = {**policy, "spec": {**policy["spec"], "egress": egress}}
         self._add(key, policy, before_create=check, before_update=check)
 
@@ -64,16 +67,14 @@ class Network(BaseComponent):
         return read_service_spec(f"{name}-to-{connection.name}", service_id, self._child()).apply(pods)
 
 
-def _require_api_server(client: "Client", step: pulumi.ResourceHookArgs) -> str:
+def _verify(client: "Client", declared: list[tuple[str, int]]) -> str:
     """Reject a policy that lacks the API server, because the program could not read its addresses."""
     from kn_common.kubernetes_client.rest import ApiError
 
     try:
-        needed = manifests.to_addresses(list_addresses(client))
+        current = list_addresses(client)
     except ApiError as error:
         return f"builds need the API server, whose addresses cannot be read: {error}; set apiServerCidr"
-    if pulumi.runtime.is_dry_run() or all(
-        rule in (step.new_inputs or {})["spec"]["egress"] for rule in needed
-    ):
+    if current == declared:
         return ""
     return "the API server's addresses could not be read, or have just changed; run the update again"
