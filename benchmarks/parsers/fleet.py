@@ -38,8 +38,8 @@ _CLEANUP_SECONDS: Final = 480
 """Longer than the consumer keeps an unused queue."""
 _REJECTIONS_IN_A_ROW: Final = 5
 """Fewer can also mean that the machine is overloaded."""
-_LARGE_ENTRIES: Final = 1400
-"""The entries in a result of about 200 kB."""
+_LARGE_ENTRIES: Final = 400
+"""The entries in a result of about 60 kB."""
 _MAX_LARGE_BLOCKS: Final = 100
 _OUR_ROLES: Final = (CONTROL_PLANE, BACKGROUND, CONSUMER, DEAD_LETTERS, RABBITMQ, BACKEND)
 _LIMITS_MIB: Final = {
