@@ -53,7 +53,8 @@ async def populate(kn, tenant, marker):
         f"invoke flow {good} --stage pr-1",
         f"send note.sent {bad}",
     ):
-        await kn(f"{line} --tenant {tenant}", keys=marker.encode())
+        # If the secret were the marker itself, the logs would have it redacted.
+        await kn(f"{line} --tenant {tenant}", keys=f"{marker}-secret".encode())
     await kn(f"invoke {tenant}/app {bad}", Exit.FAILED)
     await kn.wait_for_output(f"{tenant}/app", f"dlq ls --tenant {tenant}")
     await kn(f"pause {tenant}/app")
