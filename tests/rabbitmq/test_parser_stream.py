@@ -7,6 +7,7 @@ import asyncio
 import contextlib
 import time
 from collections import Counter
+from functools import partial
 from unittest.mock import patch
 
 import httpx
@@ -101,6 +102,9 @@ async def test_every_accepted_block_has_an_outcome_for_each_parser(rabbit, tmp_p
         await environment.deploy_parsers(["retried"], retries={"errors": "all", "attempts": 2})
         await environment.deploy_parsers(["slow"], scaling=SERIAL)
         await asyncio.to_thread(environment.client.set_tenant, "suspended", suspended=True)
+        # The other replica learns of it within seconds, and then updates the function.
+        read_function = partial(asyncio.to_thread, environment.client.get_function, "suspended/parser")
+        await eventually_async(read_function, until=lambda function: function.get("suspended"))
         backend, stream = environment.backend, Stream(environment)
         backend.refused_tenants = {"refused"}
 
