@@ -41,7 +41,7 @@ COMMANDS = {
     "runs show": ("show a run's error, source location, steps, trace, logs and result", "runs:show"),
     "runs logs": ("print a run's log", "runs:logs"),
     "runs cancel": ("cancel a Job or a durable run, or dismiss a failed invocation", "runs:cancel"),
-    "runs retry": ("retry a run on the function's current revision", "runs:retry"),
+    "runs retry": ("retry a run on the function's current revision", "runs_retry:retry"),
     "runs callback": ("send a result or an error to a durable run that awaits a callback", "runs:callback"),
     "runs check": (
         "check which waiting durable runs are compatible with the latest revision",

@@ -1,4 +1,4 @@
-"""`runs ls|show|logs|cancel|retry|callback`: manage invocations, Jobs and durable runs."""
+"""`runs ls|show|logs|cancel|callback`: manage invocations, Jobs and durable runs."""
 
 import json
 from argparse import Namespace
@@ -14,17 +14,15 @@ from kn_lambda.api.connection import connect_service
 from kn_lambda.api.transport import build_path
 from kn_lambda.deployments import dry_runs
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.project.function_names import current_function_name, ids_of, name_of
+from kn_lambda.project.function_names import current_function_name, name_of
 from kn_lambda.terminal.event_data import read_data
 from kn_lambda.terminal.function_labels import add_stage_column, label_functions
 from kn_lambda.terminal.output import Output, sanitize, table
-from kn_lambda.terminal.prompts import confirm
 from kn_lambda.views.run_formatting import (
     ACTIVE_STATES,
     RUN_CHARACTERS,
     UNCERTAIN_NOTE,
     error_location,
-    first_line,
     format_cold_start,
     format_duration,
     format_log_line,
@@ -209,86 +207,6 @@ def cancel(args: Namespace, output: Output) -> None:
     output.result(reply, label_functions(sanitize(reply["message"])), [reply["run_id"]])
 
 
-def retry(args: Namespace, output: Output) -> int:
-    """Retry one or all failed invocations on the current revision."""
-    if bool(args.all) == bool(args.run):
-        raise CommandError(
-            "specify either a run ID, or --all with a function name", Exit.USAGE_ERROR, "runs ls"
-        )
-    if args.all and args.step:
-        raise CommandError("--from cannot be combined with --all", Exit.USAGE_ERROR, "runs retry --help")
-    with connect_service(args) as service:
-        if args.all:
-            return _retry_all(service, args, output)
-        if args.plan:
-            _print_runs([dry_runs.check_run_retry(service, args.run, args.step)], output)
-            output.info("this run would be retried")
-            return Exit.DONE
-        reply = _retry_run(service, args.run, args.step)
-    run = reply["run_id"]
-    output.result(reply, label_functions(sanitize(reply["message"])), [run])
-    if reply["status"] == "failed":
-        raise CommandError(
-            f"the retry failed: {_format_error(reply)}", Exit.FAILED, f"runs show {run[:RUN_CHARACTERS]}"
-        )
-    return Exit.DONE
-
-
-def _retry_all(service: Service, args: Namespace, output: Output) -> int:
-    """Retry a function's failed invocations after the user confirms their number."""
-    name = service.qualify_name(args.all)
-    runs = list(_fetch_runs(service, name, _MAX_SEARCHED))
-    failed_runs = [run for run in reversed(runs) if (run["kind"], run["state"]) == ("call", "failed")]
-    if len(runs) >= _MAX_SEARCHED:
-        output.warn(f"only the last {len(runs)} runs are searched; for older events, see: kn-lambda dlq ls")
-    description = (
-        f"{len(failed_runs)} failed {'invocation' if len(failed_runs) == 1 else 'invocations'} of {name}"
-    )
-    if args.plan:
-        _print_runs(failed_runs, output)
-        output.info(f"{description} would be retried")
-        return Exit.DONE
-    if failed_runs:
-        confirm(f"retry {description}", args, output)
-    failed = resent = 0
-    for run in failed_runs:
-        try:
-            reply = _retry_run(service, run["id"])
-            outcome = (
-                f"failed again: {_format_error(reply)}" if reply["status"] == "failed" else reply["status"]
-            )
-        except CommandError as error:
-            if error.status == Exit.UNREACHABLE:
-                raise
-            reply = {"run_id": run["id"], "status": "refused", "message": error.message}
-            outcome = f"not retried: {error.message}"
-        failed += reply["status"] in ("failed", "refused")
-        resent += reply["status"] == "accepted"
-        title = run["event"]["subject"] or f"invocation at {run['ended_at'][11:19]}"
-        output.line(
-            reply,
-            f"{run['id'][:RUN_CHARACTERS]}  {sanitize(first_line(title))}: {sanitize(first_line(outcome))}",
-        )
-    if not failed_runs:
-        output.info(f"{name} has no failed invocations")
-    if resent < len(failed_runs):
-        output.info(f"{len(failed_runs) - failed - resent} of {description} retried successfully")
-    if resent:
-        output.info(f"{resent} of {description} resent; to see the results: kn-lambda runs ls {name}")
-    return Exit.FAILED if failed else Exit.DONE
-
-
-def _retry_run(service: Service, run: str, step: str = "") -> dict[str, Any]:
-    """Retry a run and return the reply. The request is sent once, as the function may have run."""
-    path, query = build_path("runs", run, "retry"), {"from": step}
-    return service.request("POST", path, b"", query=query, repeatable=False).json()
-
-
-def _format_error(reply: Mapping[str, Any]) -> str:
-    error = (reply["result"] or {}).get("error") or {}
-    return f"{error.get('code', '')}: {error.get('message', '')}"
-
-
 def callback(args: Namespace, output: Output) -> None:
     """Send a result or an error to a durable run that waits for a callback."""
     step, data = (args.step, args.data) if args.data or args.fail else ("", args.step)
@@ -316,8 +234,3 @@ def _may_have_ended(kind: str, data: str) -> bool:
     if kind == "state":
         return not json.loads(data)["pods"]
     return kind in ("", "end") or _INVOCATION_END_MARKER in data
-
-
-def _fetch_runs(service: Service, name: str, limit: int, **filters: str) -> Iterator[RunJson]:
-    pages = service.pages(RunListJson, "/runs", limit, **ids_of(name), **filters)
-    return islice((run for page in pages for run in page["runs"]), max(limit, 0))

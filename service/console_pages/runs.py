@@ -48,6 +48,7 @@ from service.console_pages.source_excerpts import failed_lines, step_lines
 from service.http.errors import NotFound, StateConflict
 from service.rest.functions import require_function
 from service.rest.parameters import function_from_path, validate_paged
+from service.rest.retries import retry_run
 from service.rest.runs import (
     LIST_PARAMETERS,
     RunDependencies,
@@ -56,7 +57,6 @@ from service.rest.runs import (
     get_requested_run,
     latest_lines,
     read_run_page,
-    retry_run,
     run_details,
 )
 from service.routes.routing import Endpoint

@@ -1,4 +1,4 @@
-"""Endpoints to inspect, cancel and retry runs and recorded invocations, and to send callbacks."""
+"""Endpoints to inspect and cancel runs and recorded invocations, and to send callbacks."""
 
 import contextlib
 import datetime
@@ -14,7 +14,6 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.api_types.runs import JobProgressJson, JournalJson, RunDetailsJson
-from automation.concurrency import large_payloads
 from automation.dead_letters import display
 from automation.durable.compatibility import MAX_BYTES, CompatibilityChecker, Replays
 from automation.durable.operations import RequestRejected
@@ -23,28 +22,23 @@ from automation.durable.runs import DurableRuns
 from automation.errors import InvalidEvent, PlatformError
 from automation.events import untrusted_json
 from automation.events.function_ids import NAME, TENANT_ID
-from automation.events.model import Invocation
-from automation.events.results import MIN_ERROR_STATUS
 from automation.events.string_formats import Syntax
-from automation.invocations.responses import as_entry, response_json
 from automation.jobs.job_runs import JobRuns
 from automation.logs.lines import SECOND, PodLine, progress
 from automation.logs.queries import FunctionLogs
 from automation.logs.queries import Query as LogQuery
-from automation.periodic.periodic_tasks import RUNS, PeriodicTasks
+from automation.periodic.periodic_tasks import PeriodicTasks
 from automation.runs.invocation_history import InvocationHistory, RunFilter
 from automation.runs.receiver import RecordReceiver
-from automation.runs.record import DURABLE, JOB, RESENT, RUNNING, WAITING, Run
-from automation.runs.redaction import redact_journal, redact_lines, redact_response
+from automation.runs.record import DURABLE, JOB, RUNNING, Run
+from automation.runs.redaction import redact_journal, redact_lines
 from automation.runs.store import DEFAULT_LIMIT, MAX_LIMIT, Page, Query, Runs
 from automation.status.live_status import LiveStatus
 from service.auth.tenant_scope import select_tenant
 from service.clients import dead_letter_client
 from service.dependencies import ServiceDependencies
-from service.http.cloudevents import STRUCTURED_HEADERS, read
 from service.http.errors import AccessDenied, NotFound, StateConflict
 from service.http.request_body import read_object
-from service.http.request_context import RequestContext
 from service.http.responses import JSONResponse
 from service.rest import parameters
 from service.rest.failure_lines import LOG_TIMEOUT_SECONDS, MAX_LOG_DELAY, with_failure_lines
@@ -110,10 +104,6 @@ def endpoints(service: RunDependencies, durable_checks: CompatibilityChecker) ->
             details["data"] = display.data_of(dead_letter)
         return JSONResponse(details)
 
-    async def retry(request: Request) -> Response:
-        run = await get_requested_run(service, request)
-        return JSONResponse(await retry_run(service, request, run))
-
     async def cancel(request: Request) -> Response:
         run = await get_requested_run(service, request)
         await cancel_run(service, run, request.state.holder.name)
@@ -163,7 +153,6 @@ def endpoints(service: RunDependencies, durable_checks: CompatibilityChecker) ->
         Endpoint("POST", "/runs/{run_id}/answer", callback),
         Endpoint("GET", "/runs/{run_id}/logs", logs),
         Endpoint("GET", "/runs/{run_id}", get_run),
-        Endpoint("POST", "/runs/{run_id}/retry", retry),
         Endpoint("GET", WAITING_PATH, count_waiting),
         Endpoint("GET", f"{WAITING_PATH}/questions", get_replay_requests),
         Endpoint("POST", f"{WAITING_PATH}/answers", evaluate_replays),
@@ -292,55 +281,9 @@ async def cancel_run(service: RunDependencies, run: Run, by: str) -> None:
         )
     elif run.kind == DURABLE and run.state == RUNNING:
         reason = f"cancelled by {by}" if by else "cancelled"
-        await _conflict_if_rejected(service.durable_runs.stop(run.id, {"ErrorMessage": reason}))
+        await conflict_if_rejected(service.durable_runs.stop(run.id, {"ErrorMessage": reason}))
     elif not await service.readers.call(service.job_runs.cancel, run, by):
         raise StateConflict(f"cannot cancel this run: it is {run.state}")
-
-
-async def retry_run(
-    service: RunDependencies, request: Request, run: Run, context: RequestContext | None = None
-) -> dict[str, Any]:
-    """Resend a run's event to the current revision, and return the result. Raises PlatformError.
-
-    The event is stored if the invocation was synchronous. Otherwise it is a dead letter. A request that
-    retries several runs passes a context for each.
-    """
-    if run.kind == JOB:
-        if run.state in (WAITING, RUNNING):
-            raise StateConflict(f"this run is {run.state}: wait until it finishes, or cancel it first")
-        await service.readers.call(service.job_runs.retry, run, request.state.holder.name)
-        service.periodic_tasks.trigger(RUNS)
-        return {"run_id": run.id, "status": "accepted", "message": "the run is being retried", "result": None}
-    if run.kind == DURABLE:
-        return await _retry_durable(service, request, run)
-    if run.succeeded_first_try:
-        raise StateConflict(
-            "cannot retry a successful invocation; to repeat it, send its data as a new invocation"
-        )
-    if run.next_try_at:
-        raise StateConflict(
-            f"the platform is still retrying this event (next attempt at {run.next_try_at:%H:%M:%S} UTC); "
-            "retry it manually if that attempt also fails"
-        )
-    message, context = await service.runs.event(run.id), context or request.state.context
-    # Take the time first: a fast function can fail again before the replay request returns.
-    now = datetime.datetime.now(datetime.UTC)
-    retry_entry = replace(
-        run.entry, kind=RESENT, at=now, pod="", lines=(), more=0, by=request.state.holder.name
-    )
-    if message is None:
-        await dead_letter_client.replay(service.letters, request, run)
-        await service.runs.add(retry_entry)
-        return {"run_id": run.id, "status": "accepted", "message": "the event was resent", "result": None}
-    incoming = await large_payloads.run(len(message), read, STRUCTURED_HEADERS, message, context)
-    await service.runs.add(retry_entry)
-    event, reply = await service.cloud_events.process(incoming, context, again=True)
-    if reply.answer is None or not isinstance(event, Invocation):
-        return {"run_id": run.id, "status": "accepted", "message": reply.message, "result": None}
-    await service.runs.add(as_entry(event, reply.answer, datetime.datetime.now(datetime.UTC)))
-    status = "failed" if reply.answer.status >= MIN_ERROR_STATUS else "succeeded"
-    result = redact_response(response_json(reply.answer)) if run.is_redacted else response_json(reply.answer)
-    return {"run_id": run.id, "status": status, "message": reply.message, "result": result}
 
 
 def _parse_replays(body: Mapping[str, Any]) -> dict[str, Replays]:
@@ -413,25 +356,11 @@ async def complete_callback(
         raise StateConflict("this run is not waiting for a callback: its function is not durable")
     payload = json.dumps(result, ensure_ascii=False) if error is None else None
     error_object = None if error is None else {"ErrorMessage": error}
-    await _conflict_if_rejected(service.durable_runs.complete_step(run.id, step, payload, error_object, by))
+    await conflict_if_rejected(service.durable_runs.complete_step(run.id, step, payload, error_object, by))
 
 
-async def _retry_durable(service: RunDependencies, request: Request, run: Run) -> dict[str, Any]:
-    """Start a new run with the data of a finished one, optionally `from` a step.
-
-    Raises StateConflict.
-    """
-    step, user_name = request.query_params.get("from", ""), request.state.holder.name
-    new_run_id = await _conflict_if_rejected(service.durable_runs.retry_run(run.id, step, user_name))
-    return {
-        "run_id": new_run_id,
-        "status": "accepted",
-        "message": f"the run is being retried as {new_run_id}",
-        "result": None,
-    }
-
-
-async def _conflict_if_rejected(operation: Awaitable[_T]) -> _T:
+async def conflict_if_rejected(operation: Awaitable[_T]) -> _T:
+    """Return the result of an operation on a durable run. Raises StateConflict if it is rejected."""
     try:
         return await operation
     except RequestRejected as error:
