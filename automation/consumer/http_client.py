@@ -11,12 +11,12 @@ import re
 import socket
 import ssl
 from collections.abc import Mapping
-from typing import Final, NamedTuple, cast
+from typing import Any, Final, NamedTuple, cast
 from urllib.parse import urlsplit
 
 import httptools
 
-from automation.concurrency.threads import FairSemaphore
+from automation.consumer.response_memory import FREE_BYTES, MEDIUM_BYTES, ResponseMemory
 from automation.events.size_limits import MAX_HEADER_BYTES, MAX_MESSAGE_BYTES
 from kn_common.dns import connect_to_host
 
@@ -25,9 +25,7 @@ MAX_BODY_BYTES: Final = MAX_MESSAGE_BYTES
 """Limits of a response. RabbitMQ does not accept a larger message."""
 TOO_LARGE: Final = f"the response is larger than {MAX_BODY_BYTES} bytes".encode()
 """Replaces the headers and the body of such a response. The status still says whether the event arrived."""
-LARGE_RESPONSE_BYTES: Final = 256 * 1024
-"""A larger response is read only while there is memory for all of it. A tenant gets that of the largest."""
-_MEMORY_POLL_SECONDS: Final = 0.02
+_MEMORY_POLL_SECONDS: Final = 0.05
 _IDLE_SECONDS: Final = 4.0
 """Unused connections are closed before a server does so. Node.js does after five seconds."""
 _HEADER_NAMES: Final = re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]*")
@@ -75,11 +73,12 @@ def _parse_url(method: str, url: str) -> tuple[_Origin, str]:
     return origin, f"{method} {target} HTTP/1.1\r\nhost: {parts.netloc}\r\n"
 
 
-class _Connection(asyncio.Protocol):
+class _Connection(asyncio.BufferedProtocol):
     """Sends one request at a time. The `on_` methods are the parser's callbacks."""
 
-    def __init__(self, memory: FairSemaphore[None]) -> None:
+    def __init__(self, memory: ResponseMemory, buffer: memoryview) -> None:
         self._memory = memory
+        self._buffer = buffer
         self.idle_since = 0.0
         self.transport: asyncio.Transport
         self._parser = httptools.HttpResponseParser(self)
@@ -88,10 +87,13 @@ class _Connection(asyncio.Protocol):
         self._headers: dict[str, str] = {}
         self._body = bytearray()
         self._tenant = ""
-        self._large_read: asyncio.Task[None] | None = None
+        self._owner: asyncio.Task[Any] | None = None
+        self._reserved_bytes = FREE_BYTES
+        self._memory_poll: asyncio.TimerHandle | None = None
 
     async def send(self, head: bytes, body: bytes, seconds: float, tenant: str) -> HttpResponse:
-        self._tenant = tenant
+        self._tenant, self._owner = tenant, asyncio.current_task()
+        self._reserved_bytes = FREE_BYTES if tenant else MAX_BODY_BYTES
         loop = asyncio.get_running_loop()
         response: asyncio.Future[HttpResponse] = loop.create_future()
         self._response = response
@@ -108,21 +110,26 @@ class _Connection(asyncio.Protocol):
             raise
         finally:
             timer.cancel()
-            if self._large_read:
-                self._large_read.cancel()
-            self._large_read = None
+            if self._memory_poll:
+                self._memory_poll.cancel()
+            self._memory_poll = self._owner = None
 
-    async def _read_in_turn(self, tenant: str) -> None:
-        """Resume reading once there is memory, and hold that until `send` cancels this task."""
+    def _read_in_turn(self) -> None:
+        """Go on reading once there is memory for the whole response."""
+        assert self._owner
         length = self._headers.get("content-length", "").strip()
-        size = min(int(length), MAX_BODY_BYTES) if length.isdecimal() else MAX_BODY_BYTES
-        while not self._memory.acquire(tenant, size):
-            await asyncio.sleep(_MEMORY_POLL_SECONDS)
-        try:
+        if self._status and length.isdecimal():
+            size = min(self._size - len(self._body) + int(length), MAX_BODY_BYTES)
+        else:
+            size = MEDIUM_BYTES if self._size < MEDIUM_BYTES else MAX_BODY_BYTES
+        if self._memory.reserve(self._tenant, size, self._owner):
+            self._reserved_bytes = size
             self.transport.resume_reading()
-            await asyncio.get_running_loop().create_future()
-        finally:
-            self._memory.release(tenant, size)
+        else:
+            self.transport.pause_reading()
+            self._memory_poll = asyncio.get_running_loop().call_later(
+                _MEMORY_POLL_SECONDS, self._read_in_turn
+            )
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast(asyncio.Transport, transport)
@@ -140,25 +147,27 @@ class _Connection(asyncio.Protocol):
                     socket.IPPROTO_TCP, getattr(socket, name), value
                 )
 
-    def data_received(self, data: bytes) -> None:
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._buffer[:FREE_BYTES] if self._reserved_bytes == FREE_BYTES else self._buffer
+
+    def buffer_updated(self, nbytes: int) -> None:
         if self._response is None:  # It would be taken for the response to the next request.
             self.transport.abort()
             return
-        self._size += len(data)
+        self._size += nbytes
         if self._size > MAX_BODY_BYTES:  # Before parsing, because this data may complete the response.
             logger.warning("discarded a response of more than %d bytes from %s", MAX_BODY_BYTES, self._tenant)
             self._finish(HttpResponse(self._status, {}, TOO_LARGE))
             self.transport.abort()
             return
         try:
-            self._parser.feed_data(data)
+            self._parser.feed_data(self._buffer[:nbytes])
         except (httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
             self._fail(f"invalid response: {error}")
         if not self._status and self._size > MAX_HEAD_BYTES:
             self._fail(f"the response's headers are larger than {MAX_HEAD_BYTES} bytes")
-        elif self._size > LARGE_RESPONSE_BYTES and self._response and self._tenant and not self._large_read:
-            self.transport.pause_reading()
-            self._large_read = asyncio.create_task(self._read_in_turn(self._tenant))
+        elif self._response and self._reserved_bytes <= min(self._size, MAX_BODY_BYTES - 1):
+            self._read_in_turn()
 
     def connection_lost(self, exc: Exception | None) -> None:
         has_length = "content-length" in self._headers or "transfer-encoding" in self._headers
@@ -205,14 +214,17 @@ class HttpClient:
     def __init__(self) -> None:
         self._idle: dict[_Origin, list[_Connection]] = {}
         self._cleanup: asyncio.TimerHandle | None = None
-        self._memory = FairSemaphore[None](MAX_BODY_BYTES)
+        self._memory = ResponseMemory()
+        self._buffer = memoryview(bytearray(MEDIUM_BYTES))
+        """All connections share it, because each read is parsed before the next one."""
 
     async def request(
         self, method: str, url: str, headers: Mapping[str, str], body: bytes, seconds: float, tenant: str = ""
     ) -> HttpResponse:
         """Return the response. Raises ValueError for an invalid header name.
 
-        Header values must be percent-encoded, or come from an HTTP message. `tenant` owns the receiver.
+        Header values must be percent-encoded, or come from an HTTP message. `tenant` owns the receiver,
+        and the response counts towards its memory until the calling task ends.
         """
         if not _HEADER_NAMES.fullmatch("".join(headers)):
             name = next(name for name in headers if not _HEADER_NAMES.fullmatch(name))
@@ -237,7 +249,7 @@ class HttpClient:
 
     async def _connect(self, origin: _Origin, seconds: float) -> _Connection:
         connect = functools.partial(
-            asyncio.get_running_loop().create_connection, lambda: _Connection(self._memory)
+            asyncio.get_running_loop().create_connection, lambda: _Connection(self._memory, self._buffer)
         )
         tls = _tls_context() if origin.is_secure else None
         connection: _Connection

@@ -2,10 +2,13 @@
 
 import asyncio
 import json
+import re
+from pathlib import Path
 
 import aio_pika
 import pytest
 
+from components.manifests.consumer import COMPUTE
 from components.manifests.function import START_EVENT
 from components.manifests.rabbitmq_topology import internal_queue
 from tests.rabbitmq.conftest import ARGS
@@ -144,6 +147,26 @@ def test_events_queue_drains_during_an_alarm(replica, subscriber, rabbit, flood)
         eventually(lambda: set(subscriber.delivered()) == set(names))
 
     assert subscriber.peak[path("busy")] <= 2
+
+
+def test_results_that_wait_for_rabbitmq_fit_the_memory_limit(replica, subscriber, rabbit, vhost, flood):
+    rabbit.call("PUT", f"queues/{vhost}/witness", {"durable": True, "arguments": {"x-max-length": 1}})
+    rabbit.call("POST", f"bindings/{vhost}/e/cloud-events/q/witness", {"routing_key": REPLY["ce-type"]})
+    decide(subscriber, "/foreign-events", "listener", reusable=False)
+    subscriber.settings.update(busy={"concurrency": 100, "durable": False})
+    subscriber.replies[path("busy")], subscriber.bodies[path("busy")] = REPLY, bytes(5_000_000)
+    subscriber.hold(path("busy"))
+    consumer, names = replica(), flood(START_EVENT, "busy", 100)
+    subscriber.wait_for_arrivals(len(names))
+    delivered = 'knative_lambda_delivery_seconds_count{receiver="function"}'
+
+    with rabbit.alarm():
+        subscriber.release_all()
+        eventually(lambda: consumer.metric("knative_lambda_consumer_stalled_seconds") > 2)
+
+    eventually(lambda: consumer.metric(delivered, 0) >= len(names), 120)
+    peak = re.search(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{consumer.process.pid}/status").read_text())
+    assert int(peak[1]) < 0.8 * COMPUTE.memory_limits * 1024
 
 
 def test_reply_is_published_only_for_subscribers(replica, subscriber, rabbit, vhost):

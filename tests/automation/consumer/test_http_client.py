@@ -138,7 +138,7 @@ async def test_large_responses_of_one_tenant_are_read_in_turns():
             return asyncio.create_task(client.request("POST", url + path, {}, b"", 20, tenant))
 
         slow = post("/slow", "acme")
-        await eventually_async(lambda: client._memory.slots_in_use("acme"))
+        await eventually_async(lambda: client._memory._large.slots_in_use("acme"))
         waiting = post("/", "acme")
         for _ in range(3):
             assert len((await post("/", "globex")).body) == size
@@ -149,6 +149,47 @@ async def test_large_responses_of_one_tenant_are_read_in_turns():
 
 
 @pytest.mark.virtual_clock
+@pytest.mark.parametrize(("size", "share"), [(200_000, 2**20), (4_000_000, http_client.MAX_BODY_BYTES)])
+@pytest.mark.parametrize("is_chunked", [False, True])
+async def test_responses_are_not_read_while_earlier_ones_wait_to_be_stored(
+    size, share, is_chunked, monkeypatch
+):
+    monkeypatch.setattr("automation.consumer.response_memory.MAX_MESSAGE_BYTES", share)
+    client, is_stored, held, paused = HttpClient(), asyncio.Event(), [], set()
+    reserve = client._memory.reserve
+
+    def watch(tenant, *arguments):
+        is_reserved = reserve(tenant, *arguments)
+        (paused.discard if is_reserved else paused.add)(tenant)
+        return is_reserved
+
+    client._memory.reserve = watch
+    framing = f"transfer-encoding: chunked\r\n\r\n{size:x}" if is_chunked else f"content-length: {size}\r\n"
+    response = f"HTTP/1.1 200 OK\r\n{framing}\r\n".encode() + bytes(size)
+    count = 2 * share // size + 2
+
+    async def serve(reader, writer):
+        request = await reader.readuntil(b"\r\n\r\n")
+        writer.write(OK if b"/small" in request else response + b"\r\n0\r\n\r\n" * is_chunked)
+        writer.close()
+
+    async def deliver(path, tenant):
+        body = (await client.request("POST", url + path, {}, b"", 60, tenant)).body
+        held.append(len(body))
+        await is_stored.wait()
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        deliveries = [asyncio.create_task(deliver("/", f"tenant-{number}")) for number in range(count)]
+        await eventually_async(lambda: len(held) + len(paused) == count)
+        assert (await client.request("POST", url + "/small", {}, b"", 20, "tenant-0")).body == b"ok"
+        assert sum(held) <= 2 * share
+        is_stored.set()
+        await asyncio.gather(*deliveries)
+    client.close()
+    assert held == [size] * count
+
+
 async def test_connect_timeout_is_shorter_than_that_of_the_delivery(monkeypatch):
     loop = asyncio.get_running_loop()
     monkeypatch.setattr(loop, "create_connection", lambda *arguments, **options: loop.create_future())
