@@ -50,6 +50,7 @@ from automation.runs.record import (
     Entry,
     TriggeringEvent,
     entries_prefix,
+    rerun_source,
     run_id,
 )
 from automation.runs.record import SUCCEEDED as ENDED_WELL
@@ -139,8 +140,8 @@ class DurableFunctions:
         self.open_runs.require_capacity(invocation.function)
         execution = self.executions.start(run, {**self._function_origin(state), **origin})
         if execution.error == FUNCTION_DELETED:  # that run belonged to an earlier function with this name
-            new_event_id = derive_event_id(run, meta.source, meta.id, meta.type)
-            return self.start_run(replace(invocation, meta=replace(meta, id=new_event_id)), state)
+            meta = replace(meta, source=rerun_source(meta.source, run))
+            return self.start_run(replace(invocation, meta=meta), state)
         return execution
 
     def call(self, call: Invocation, state: FunctionState, seconds: float) -> Reply:
@@ -166,14 +167,12 @@ class DurableFunctions:
         if previous.is_running:
             raise RequestRejected("the run has not finished: cancel it first", status=409)
         reused_steps = previous.before(find_step_id(previous, step)) if step else []
-        event = {
-            **previous.origin["event"],
-            "id": derive_event_id(run, AWS, previous.origin["event"]["id"], str(self._system.uuid())),
-        }
+        source = rerun_source(previous.origin["event"]["source"], self._system.uuid().hex)
+        event = {**previous.origin["event"], "source": source}
         function = FunctionId(*previous.origin["function"])
         name = run_id(function, event["source"], event["id"])
         copied = {key: previous.origin[key] for key in _COPIED_ON_RETRY}
-        origin = {"name": name, "event": event, "invocation_id": event["id"], "by": by, "kept": reused_steps}
+        origin = {"name": name, "event": event, "invocation_id": name, "by": by, "kept": reused_steps}
         state = self._find_runnable(function)
         return self.executions.start(name, {**self._function_origin(state), **copied, **origin})
 

@@ -89,6 +89,7 @@ _SYNC_EVENT_TYPE: Final = "io.knative.lambda.invoke.sync"
 """Event type of synchronous invocations."""
 _LOG_DELAY: Final = datetime.timedelta(seconds=15)
 _NOT_FAILED: Final = -1
+_RERUN: Final = "#kn-rerun-"
 _PREVIEW_CHARACTERS: Final = 120
 _MAX_ATTRIBUTE_CHARACTERS: Final = 16 * 1024
 
@@ -113,7 +114,8 @@ class TriggeringEvent:
 
     def as_json(self) -> RunEventJson:
         """Return the attributes as JSON for the REST API."""
-        return {"id": self.id, "source": self.source, "type": self.type, "subject": self.subject or None}
+        source = self.source.partition(_RERUN)[0]
+        return {"id": self.id, "source": source, "type": self.type, "subject": self.subject or None}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -413,6 +415,14 @@ def run_id(function: FunctionId, source: str, event_id: str) -> str:
     """Return the ID of a function's run for an event."""
     identity = "\n".join((function.third_party_id, function.parser_id, source, event_id))
     return hashlib.sha256(identity.encode("utf-8", "surrogatepass")).hexdigest()[:16]
+
+
+def rerun_source(source: str, key: str) -> str:
+    """Return the source that gives an event another run, one for each key.
+
+    The event keeps its ID, because the sender finds callbacks, runs and log lines by it.
+    """
+    return f"{source.partition(_RERUN)[0]}{_RERUN}{key}"
 
 
 def reverse_timestamp(timestamp: datetime.datetime) -> str:
