@@ -293,7 +293,8 @@ paths:
       description: |
         The following query parameters are also the body fields of a replay or purge request:
 
-        - `filter`: comma-separated `key=value` pairs. The keys are `category`, `cause`, `reason`, `type`, `source`, `third_party`, `id` and `letter`.
+        - `third_party_id`, `stage`, `parser_id`, `event_id` and `text`: as for `GET /runs`.
+        - `filter`: comma-separated `key=value` pairs. The keys are `category`, `cause`, `reason`, `type`, `source`, `third_party`, `id`, `letter` and `run`.
           A trailing `*` matches any suffix.
         - `maxAge`, `minAge`: time since the event was dead-lettered, such as `90s`, `30m`, `24h` or `7d`.
         - `count`: maximum number of dead letters. The default is 50 for a list, 10 for a replay and 1000 for a purge.
@@ -306,6 +307,11 @@ paths:
         <<: *event_of_plan_responses
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/DeadLetterList'}}}}
       parameters:
+      - {name: third_party_id, in: query, schema: {type: string}}
+      - &stage_filter {name: stage, in: query, schema: {type: string, pattern: '^[a-z0-9]([a-z0-9-]{0,28}[a-z0-9])?$'}, description: 'Select one stage, or `production`. Without it, a tenant includes its stages, unless `parser_id` is set.'}
+      - {name: parser_id, in: query, schema: {type: string}}
+      - &event_id {name: event_id, in: query, schema: &event_id_schema {type: string, minLength: 1, maxLength: 4096}, description: The ID that the sender gave the event.}
+      - &search_text {name: text, in: query, schema: {type: string, minLength: 1, maxLength: 200, pattern: '[!-~]'}, description: "A part of the event, its response or its error. Case and surrounding spaces are ignored. Without the `data` permission, only IDs, types and sources are searched."}
       - {name: filter, in: query, schema: {type: string}}
       - {name: maxAge, in: query, schema: {type: string}}
       - {name: minAge, in: query, schema: {type: string}}
@@ -2943,10 +2949,13 @@ components:
       type: object
       properties:
         id: {type: string}
-        event_id: {type: [string, 'null']}
+        event_id: {type: [string, 'null'], description: "The ID that the sender gave the event. For an outcome, the ID of the event that it reports on."}
         source: {type: [string, 'null']}
         type: {type: [string, 'null']}
         subject: {type: [string, 'null']}
+        internal_event: {type: object, description: "The `id`, `source` and `type` of the stored event, if the platform derived it from the sender's."}
+        error: {type: [string, 'null'], description: "The start of the receiver's error message, or its class without the `data` permission."}
+        is_overflow: {type: boolean, description: "Whether the event has not failed, but waits for room in its function's backlog."}
         third_party_id: {type: [string, 'null']}
         call:
           type: [object, 'null']

@@ -1,38 +1,46 @@
-"""Selects dead letters by the filter and the age limits in a request.
+"""Selects dead letters by the fields of a request.
 
-  filter   `category=transient,type=network.notifi.lambda.build.start`: all conditions must match
-  maxAge   `24h`, `30m`, `90s`, `7d`: maximum age
-  minAge   minimum age, in the same format
+  third_party_id, stage, parser_id   see FunctionFilter
+  event_id                           the ID that the sender chose
+  text                               a part of the event or of its error
+  filter                             `category=transient,type=order.*`: all conditions must match
+  maxAge, minAge                     `24h`, `30m`, `90s`, `7d`
 
 Filter keys: category (or class), reason, cause, type, source, third_party, tenant (the exact tenant ID,
-which may name a stage), id (the event ID) and letter (the dead letter's ID). A value that ends in `*`
-matches a prefix.
+which may name a stage), id (the event ID), letter (the dead letter's ID) and run. `type`, `source` and `id`
+match the sender's event and the internal one. A value that ends in `*` matches a prefix.
 """
 
 import datetime
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from automation.dead_letters.views import CATEGORIES, CAUSES, DeadLetterInfo
+from automation.dead_letters.causes import find_message
+from automation.dead_letters.views import CATEGORIES, CAUSES, DeadLetterInfo, read_data
 from automation.errors import InvalidEvent
+from automation.events.amqp_message import AmqpMessage
+from automation.events.function_filter import PARAMETERS, TEXT, FunctionFilter
+from automation.events.text_search import contains_text
 from components import stages
 
 MAX_COUNT: Final = 1000
 """Maximum number of dead letters that one request may list, replay or purge."""
 
-_FILTER_KEYS: Final[Mapping[str, Callable[[DeadLetterInfo], str]]] = {
-    "category": lambda kept: kept.category,
-    "reason": lambda kept: kept.reason,
-    "cause": lambda kept: kept.cause,
-    "type": lambda kept: kept.attributes.get("type", ""),
-    "source": lambda kept: kept.attributes.get("source", ""),
-    "third_party": lambda kept: kept.third_party,
-    "tenant": lambda kept: kept.owner,
-    "id": lambda kept: kept.attributes.get("id", ""),
-    "letter": lambda kept: kept.id,
+_FILTER_KEYS: Final[Mapping[str, Callable[[DeadLetterInfo], Iterable[str]]]] = {
+    "category": lambda kept: [kept.category],
+    "reason": lambda kept: [kept.reason],
+    "cause": lambda kept: [kept.cause],
+    "type": lambda kept: [kept.attributes.get("type", ""), kept.event["type"]],
+    "source": lambda kept: [kept.attributes.get("source", ""), kept.event["source"]],
+    "third_party": lambda kept: [kept.third_party],
+    "tenant": lambda kept: [kept.owner],
+    "id": lambda kept: [kept.attributes.get("id", ""), kept.event["id"]],
+    "letter": lambda kept: [kept.id],
+    "run": lambda kept: [call["run_id"]] if (call := kept.call) else [],
 }
+_TEXT_FIELDS: Final = {**PARAMETERS, "text": TEXT}
 _ALLOWED_VALUES: Final[Mapping[str, tuple[str, ...]]] = {"category": CATEGORIES, "cause": CAUSES}
 """Allowed values of some keys, so that a typo is an error instead of an empty result."""
 _ALIASES: Final = {"class": "category", "third_party_id": "third_party", "thirdParty": "third_party"}
@@ -48,19 +56,41 @@ class Query:
     """Required values by key. All of them must match."""
     tenant: str = ""
     """The required owner. Empty means any."""
+    functions: FunctionFilter = field(default_factory=FunctionFilter)
+    event_id: str = ""
+    text: str = ""
+    with_data: bool = True
+    """Whether the reader may see event data. Hidden data is not searched."""
     max_age_seconds: float | None = None
     min_age_seconds: float = 0.0
     count: int = 10
     """Maximum number of dead letters."""
 
     def matches(self, info: DeadLetterInfo, now: datetime.datetime) -> bool:
-        """Return whether a dead letter matches."""
+        """Return whether a dead letter matches, apart from the text."""
         if not stages.includes(self.tenant, info.owner):
+            return False
+        if self.functions and not self.functions.includes(info.concerns):
             return False
         age = info.age_seconds(now)
         if age < self.min_age_seconds or (self.max_age_seconds is not None and age > self.max_age_seconds):
             return False
-        return all(_matches_pattern(_FILTER_KEYS[key](info), value) for key, value in self.wanted.items())
+        return (not self.event_id or self.event_id == info.event["id"]) and all(
+            any(_matches_pattern(value, pattern) for value in _FILTER_KEYS[key](info))
+            for key, pattern in self.wanted.items()
+        )
+
+    def selects(self, message: AmqpMessage, info: DeadLetterInfo, now: datetime.datetime) -> bool:
+        """Return whether a dead letter matches, and contains the text."""
+        if not (is_match := self.matches(info, now)) or not self.text:
+            return is_match
+        texts = [
+            *(info.event[name] for name in ("id", "source", "type")),
+            info.attributes.get("correlationid", ""),
+        ]
+        if self.with_data:
+            texts += [info.event["subject"], find_message(info.response), read_data(message)]
+        return contains_text(texts, self.text)
 
 
 def parse_query(fields: Mapping[str, Any], *, count: int, also: frozenset[str] = frozenset()) -> Query:
@@ -73,7 +103,16 @@ def parse_query(fields: Mapping[str, Any], *, count: int, also: frozenset[str] =
         for name in fields
         if name not in _FIELDS and name not in also
     ]
+    texts = {name: fields[name] for name in _TEXT_FIELDS if name in fields}
+    problems += [
+        f"{name}: {str(value)[:80]!a} is not allowed; allowed: {_TEXT_FIELDS[name].allowed}"
+        for name, value in texts.items()
+        if not (isinstance(value, str) and _TEXT_FIELDS[name].accepts(value))
+    ]
     query = Query(
+        event_id=texts.pop("event_id", ""),
+        text=texts.pop("text", ""),
+        functions=FunctionFilter(**texts),
         wanted=_parse_filter(fields.get("filter", ""), problems),
         max_age_seconds=_parse_age("maxAge", fields, problems),
         min_age_seconds=_parse_age("minAge", fields, problems) or 0.0,
@@ -84,7 +123,7 @@ def parse_query(fields: Mapping[str, Any], *, count: int, also: frozenset[str] =
     return query
 
 
-_FIELDS: Final = ("filter", "maxAge", "minAge", "count")
+_FIELDS: Final = ("filter", "maxAge", "minAge", "count", *_TEXT_FIELDS)
 
 
 def _matches_pattern(value: str, pattern: str) -> bool:

@@ -228,11 +228,12 @@ class DeadLetterManager:
         def collect(message: AmqpMessage) -> Visit:
             nonlocal total, page_bytes, first_omitted
             stored = self._describe(message)
-            if not query.matches(stored, now):
+            if not query.selects(message, stored, now):
                 return Visit.PASS
             total, key = total + 1, _sort_key(stored)
             if key > after and (not first_omitted or key < first_omitted):
-                bisect.insort(page, (key, entry := json.dumps(stored.document(now))))
+                entry = json.dumps(stored.document(now, with_data=query.with_data))
+                bisect.insort(page, (key, entry))
                 page_bytes += len(entry)
             while len(page) > query.count or (len(page) > 1 and page_bytes > _MAX_PAGE_BYTES):
                 first_omitted, entry = page.pop()
@@ -250,7 +251,7 @@ class DeadLetterManager:
         }
 
     async def show(
-        self, queue_kind: DeadLetterQueue, letter_id: str, tenant: str = ""
+        self, queue_kind: DeadLetterQueue, letter_id: str, tenant: str = "", *, with_data: bool = True
     ) -> dict[str, Any] | None:
         """Return one dead letter with its body as JSON, or None if it does not exist."""
         async with self._sessions.open(queue_kind) as session:
@@ -259,7 +260,8 @@ class DeadLetterManager:
             )
         if not selected:
             return None
-        return detail(selected[0].message, self._describe(selected[0].message), self._system.now())
+        message = selected[0].message
+        return detail(message, self._describe(message), self._system.now(), with_data=with_data)
 
     async def replay(
         self, queue_kind: DeadLetterQueue, query: Query, *, admit: Admit = _admit_all, force: bool = False
@@ -353,7 +355,7 @@ class DeadLetterManager:
                 crashed_receivers.add(receiver)
             return True
 
-        def is_selected(stored: DeadLetterInfo) -> bool:
+        def is_selected(message: AmqpMessage, stored: DeadLetterInfo) -> bool:
             nonlocal has_overflow, has_more, has_expired
             has_expired |= self._is_expired(stored, now)
             has_overflow |= stored.is_overflow
@@ -384,7 +386,7 @@ class DeadLetterManager:
 
     async def _expire_batch(self, now: datetime.datetime) -> bool:
         """Replace expired dead letters with their final outcomes. Return whether another batch may follow."""
-        visitor = self._select(lambda stored: self._is_expired(stored, now), DEAD_LETTERS["max-length"])
+        visitor = self._select(lambda _, stored: self._is_expired(stored, now), DEAD_LETTERS["max-length"])
         async with self._sessions.open(DeadLetterQueue.WAITING) as session:
             selected, complete = await session.scan(visitor)
             remaining = await self._remove(session, selected, _EXPIRED)
@@ -482,8 +484,7 @@ class DeadLetterManager:
         self, session: QueueSession, selected: SelectedMessage, admit: Admit, report: ReplayReport
     ) -> None:
         stored = self._describe(selected.message)
-        event_id = stored.attributes.get("id")
-        ids = {"id": stored.id, "event_id": event_id and event_id[:MAX_NAME_LENGTH]}
+        ids = {"id": stored.id, "event_id": stored.event["id"][:MAX_NAME_LENGTH] or None}
         try:
             is_large = stored.size_bytes > _CONCURRENT_BYTES
             async with self._reserve_memory(MAX_SELECTED_BYTES) if is_large else nullcontext():
@@ -516,10 +517,10 @@ class DeadLetterManager:
 
     def _select_matching(self, query: Query) -> Callable[[AmqpMessage], Visit]:
         now = self._system.now()
-        return self._select(lambda stored: query.matches(stored, now), query.count)
+        return self._select(lambda message, stored: query.selects(message, stored, now), query.count)
 
     def _select(
-        self, predicate: Callable[[DeadLetterInfo], bool], count: int
+        self, predicate: Callable[[AmqpMessage, DeadLetterInfo], bool], count: int
     ) -> Callable[[AmqpMessage], Visit]:
         """Return a visitor that selects up to `count` matching dead letters, within the memory limit."""
         selected_count = size = 0
@@ -528,7 +529,7 @@ class DeadLetterManager:
             nonlocal selected_count, size
             if selected_count >= count or (selected_count and size + len(message.body) > MAX_SELECTED_BYTES):
                 return Visit.STOP
-            if not predicate(stored := self._describe(message)):
+            if not predicate(message, stored := self._describe(message)):
                 return Visit.PASS
             selected_count, size = selected_count + 1, size + stored.memory_bytes
             return Visit.HOLD

@@ -14,7 +14,7 @@ from typing import Final
 
 from automation.dead_letters import causes
 from automation.dead_letters.model import to_stored_message
-from automation.dead_letters.views import TRANSIENT, DeadLetterInfo, decode_error_data, describe
+from automation.dead_letters.views import TRANSIENT, DeadLetterInfo, describe
 from automation.events.amqp_message import AmqpMessage
 from automation.events.field_readers import header_attributes
 from automation.events.function_ids import is_function_id
@@ -35,8 +35,6 @@ _CODE_BY_CAUSE: Final = {
 }
 _DISCARDED: Final = "the event was not kept, because its tenant has too many dead letters"
 """A scheduler's callback has no field for this."""
-_MESSAGE: Final = re.compile(r'"(?:message|error)": ?"((?:[^"\\\x00-\x1f]|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4})+)')
-"""A dead letter has only the start of a response, so the string may lack its end."""
 
 
 def build_outcome(
@@ -54,14 +52,13 @@ def build_outcome(
     """
     info = describe(dead_letter, most_replays=most_replays)
     function, is_retryable = _find_receiver(info), info.reason != causes.REJECTED
-    response = decode_error_data(info.attributes.get("knativeerrordata", "")) or ""
+    response = info.response
     is_reported = not is_retryable and is_from_wrapper(response) and not repeats_reply
     if function is None or (info.is_overflow and not is_discarded) or is_reported:
         return None
     status = info.attributes.get("knativeerrorcode", "unknown")
-    match = _MESSAGE.search(response)
     detail = response if info.is_overflow else causes.describe_failure(status, response)
-    message = json.loads(f'"{match[1]}"') if match else detail
+    message = causes.find_message(response) or detail
     error = {
         "code": "RUNTIME_ERROR" if status == "502" else _CODE_BY_CAUSE.get(info.cause, "SYSTEM_ERROR"),
         "message": f"{message}; {_DISCARDED}" if is_discarded else message,

@@ -103,7 +103,7 @@ class DataAccess:
 
 
 def _redact_letter(letter: Json) -> Json:
-    return redact_dead_letter(letter) if has_event_data(letter["type"]) else letter
+    return redact_dead_letter(letter) if letter.get("call") or has_event_data(letter["type"]) else letter
 
 
 def _redact_condition(condition: Condition) -> Condition:

@@ -20,6 +20,7 @@ from automation.adapters.http.failures import describe_response
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.dead_letters.causes import INTERRUPTED, SUBSCRIBER_DOWN
+from automation.dead_letters.display import run_of
 from automation.dead_letters.filters import MAX_COUNT
 from automation.dead_letters.redaction import redact_dead_letter
 from automation.dead_letters.stores import DeadLetterQueue
@@ -270,10 +271,11 @@ async def _find_letter_id(gateway: DeadLetterGateway, request: Request, run: Run
     if "," not in event.id + event.source:  # The event may have reached the function with its original ID.
         filters.append(f"id={event.id},source={event.source}")
     for queue, expression in product(DeadLetterQueue, filters) if gateway.is_enabled else ():
-        query = urlencode({"filter": expression, "count": 1, "place": queue}, errors="replace")
+        query = urlencode({"filter": expression, "count": MAX_COUNT, "place": queue}, errors="replace")
         response = await gateway.request(request, "GET", f"{_LETTERS}?{query}")
         if response.status in (409, 429) or response.status >= 500:
             raise DependencyUnavailable("the dead-letter queue cannot be searched right now; retry later")
-        if response.status == 200 and (matches := json.loads(response.body).get("letters")):
-            return str(matches[0]["id"]), queue
+        for letter in json.loads(response.body)["letters"] if response.status == 200 else ():
+            if run_of(letter) in ("", run.entry.run_id):  # Other subscribers' copies have the same event.
+                return str(letter["id"]), queue
     return "", ""

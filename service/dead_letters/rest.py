@@ -1,7 +1,7 @@
 """The REST API of the dead-letter service. Every request needs a token.
 
   GET  /api/dlq                        number of dead letters, and state of the replay targets
-  GET  /api/dlq/letters                filter, maxAge, minAge, count, place, after
+  GET  /api/dlq/letters                place, after, and the fields of `dead_letters.filters`
   GET  /api/dlq/letters/{id}           one dead letter, with its body
   POST /api/dlq/letters/{id}/replay    replays it
   POST /api/dlq/replay                 {"count": 10, "filter": "category=transient", "maxAge": "24h"}
@@ -73,12 +73,14 @@ def endpoints(
     async def list_dead_letters(request: Request) -> Response:
         fields = dict(request.query_params)
         query = parse_query(fields, count=_DEFAULT_LIST_COUNT, also=frozenset(("place", "after")))
-        query = replace(query, tenant=select_tenant(request))
+        query = _restrict(query, request)
         return JSONResponse(await manager.list(_parse_queue(fields), query, after=fields.get("after", "")))
 
     async def show(request: Request) -> Response:
         queue, letter_id = _parse_queue(request.query_params), request.path_params["letter"]
-        dead_letter = await manager.show(queue, letter_id, select_tenant(request))
+        dead_letter = await manager.show(
+            queue, letter_id, select_tenant(request), with_data=_sees_data(request)
+        )
         if dead_letter is None:
             raise NotFound(_NOT_FOUND_MESSAGE)
         return JSONResponse(dead_letter)
@@ -105,7 +107,7 @@ def endpoints(
         query = parse_query(fields, count=MAX_COUNT, also=frozenset(("place", "confirm")))
         if fields.get("confirm") is not True:
             raise InvalidEvent('purged dead letters cannot be restored; confirm with "confirm": true')
-        query = replace(query, tenant=select_tenant(request))
+        query = _restrict(query, request)
         return JSONResponse(await manager.purge(_parse_queue(fields), query))
 
     async def process(request: Request) -> Response:
@@ -134,7 +136,7 @@ def endpoints(
         return JSONResponse({"purged": count})
 
     async def run_replay(request: Request, fields: Mapping[str, Any], query: Query) -> ReplayReport:
-        force, query = fields.get("force") is True, replace(query, tenant=select_tenant(request))
+        force, query = fields.get("force") is True, _restrict(query, request)
         return await manager.replay(
             _parse_queue(fields), query, admit=_replay_authorizer(request), force=force
         )
@@ -168,6 +170,20 @@ def create_authenticator(sessions: Sessions) -> routing.Admit:
         request.state.holder, request.state.context.tenant = holder, holder.tenant
 
     return admit
+
+
+def _restrict(query: Query, request: Request) -> Query:
+    """Limit a query to what the request's sender may see. Raises NotFound for another tenant."""
+    select_tenant(request, query.functions.third_party_id)
+    return replace(query, tenant=select_tenant(request), with_data=_sees_data(request))
+
+
+def _sees_data(request: Request) -> bool:
+    """Whether the user has `data`. The token of a forwarded session may lack it, although the user has it."""
+    holder: Holder = request.state.holder
+    if (permissions := request.headers.get(PERMISSIONS_HEADER)) is not None:
+        holder = replace(holder, rights=frozenset(permissions.split(",")))
+    return holder.sees_data
 
 
 def _replay_authorizer(request: Request) -> Admit:
