@@ -1070,6 +1070,28 @@ paths:
         '503': *unavailable
       security: [{token: []}]
     parameters: *function
+  /functions/{third_party_id}/{parser_id}/retry:
+    post:
+      operationId: retryFunction
+      summary: Replay a function's dead letters, and retry its failed runs that have none
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/FunctionRetry'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '408': *late_body
+        '409': *conflict
+        '413': *long_body
+        '415': *packed_body
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters:
+      - {name: dry_run, in: query, schema: {type: boolean}, description: Only count what would be retried.}
+      - {name: continue, in: query, schema: {type: string}, description: '`continue` of the previous response. Failures since the first request are excluded, so a request with it is safe to repeat.'}
+    parameters: *function
   /functions/{third_party_id}/{parser_id}/pause:
     put:
       operationId: pauseFunction
@@ -1490,6 +1512,7 @@ paths:
       security: [{token: []}]
       parameters:
       - {name: from, in: query, schema: {type: string, maxLength: 256}, description: 'The step of a durable run to retry from, by name or ID prefix. The results of earlier steps are kept.'}
+      - {name: again, in: query, schema: {type: boolean}, description: 'Retry the run even if a retry of it is running or has succeeded, which is otherwise a conflict.'}
     parameters: *run
   /runs/{run_id}/cancel:
     post:
@@ -2568,6 +2591,8 @@ components:
         first_failed_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}], description: When the run first failed with its last error.}
         next_try_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}], description: When the platform will retry the event automatically.}
         attempts: {type: integer, description: Number of failed invocations for this event.}
+        retry_of: {anyOf: [{type: string}, {type: 'null'}], description: The ID of the durable run that this one retries.}
+        retried_as: {anyOf: [{type: string}, {type: 'null'}], description: The ID of the durable run that retries this one.}
         more: {type: integer, description: Number of other invocations that failed within the same few seconds and were not recorded.}
         began_at: {type: string, format: date-time}
         ended_at: {type: string, format: date-time, description: 'When the run ended or, while it is in progress, when it last changed.'}
@@ -2778,6 +2803,26 @@ components:
         message: {type: string}
         result: {description: The function's response; null for an asynchronous invocation.}
       required: [run_id, status, message, result]
+      additionalProperties: false
+    FunctionRetry:
+      type: object
+      properties:
+        dead_letters: {type: integer, description: The number of dead letters that this request has replayed.}
+        runs: {type: integer, description: The number of other failed runs that it has retried.}
+        failures: {type: array, items: {$ref: '#/components/schemas/RetryProblem'}, description: 'Synchronous invocations that failed again, and dead letters that could not be replayed.'}
+        skipped: {type: array, items: {$ref: '#/components/schemas/RetryProblem'}, description: 'Runs that were not retried, for example because their event is not stored.'}
+        stopped: {anyOf: [{type: string}, {type: 'null'}], description: The error that ended the request early.}
+        complete: {type: boolean, description: Whether the request has reached the last failure.}
+        continue: {anyOf: [{type: string}, {type: 'null'}], description: 'Pass it to the next request, until it is null. That of a dry run starts with the first failure.'}
+      required: [dead_letters, runs, failures, skipped, stopped, complete, continue]
+      additionalProperties: false
+    RetryProblem:
+      type: object
+      properties:
+        run_id: {type: string}
+        event_id: {type: string}
+        message: {type: string}
+      required: [run_id, event_id, message]
       additionalProperties: false
     Plan:
       type: object

@@ -246,6 +246,7 @@ CONTROL_PLANE_ROUTES: Final = (
         "DELETE /functions/{third_party_id}/{parser_id}/backlog",
         "POST /functions/{third_party_id}/{parser_id}/drift",
         "POST /functions/{third_party_id}/{parser_id}/restore",
+        "POST /functions/{third_party_id}/{parser_id}/retry",
         "POST /functions/{third_party_id}/{parser_id}/waiting-runs/check",
         "POST /functions/{third_party_id}/{parser_id}/waiting-runs/move",
         scope=TenantScope.PATH,

@@ -92,6 +92,8 @@ class RunJson(OwnedJson):
     first_revision: int | None
     first_failed_at: str | None
     attempts: int
+    retry_of: str | None
+    retried_as: str | None
     more: int
     began_at: str
     ended_at: str
@@ -116,6 +118,33 @@ class RunListJson(PageJson):
 
     runs: list[RunJson]
     dropped_records: NotRequired[int]
+
+
+class RetryProblemJson(TypedDict):
+    """An event that was not retried, or whose retry has failed."""
+
+    run_id: str
+    event_id: str
+    message: str
+
+
+class RetryCountsJson(TypedDict):
+    """What a request has retried, or would retry."""
+
+    dead_letters: int
+    runs: int
+    failures: list[RetryProblemJson]
+    skipped: list[RetryProblemJson]
+    stopped: str | None
+
+
+_ContinueJson = TypedDict("_ContinueJson", {"continue": str | None})
+
+
+class RetryAllJson(RetryCountsJson, _ContinueJson):
+    """The response of `POST /functions/{third_party_id}/{parser_id}/retry`."""
+
+    complete: bool
 
 
 class LogLineJson(TypedDict):

@@ -61,6 +61,8 @@ class Query:
     text: str = ""
     with_data: bool = True
     """Whether the reader may see event data. Hidden data is not searched."""
+    ids: frozenset[str] | None = None
+    """The IDs of the only dead letters that may match."""
     max_age_seconds: float | None = None
     min_age_seconds: float = 0.0
     count: int = 10
@@ -68,7 +70,7 @@ class Query:
 
     def matches(self, info: DeadLetterInfo, now: datetime.datetime) -> bool:
         """Return whether a dead letter matches, apart from the text."""
-        if not stages.includes(self.tenant, info.owner):
+        if not stages.includes(self.tenant, info.owner) or not (self.ids is None or info.id in self.ids):
             return False
         if self.functions and not self.functions.includes(info.concerns):
             return False

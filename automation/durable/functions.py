@@ -20,7 +20,7 @@ from automation.durable.operations import (
 )
 from automation.durable.orchestrator import Orchestrator
 from automation.durable.run_state import FUNCTION_DELETED, Execution
-from automation.durable.run_steps import find_step_id
+from automation.durable.run_steps import find_failed_step, find_step_id
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.configuration import Durable
 from automation.events.event_rules import are_events
@@ -45,6 +45,7 @@ from automation.runs.record import (
     CANCELLED,
     FAILURE_RESPONSE,
     MOVED,
+    RESENT,
     ROOTS,
     STARTED,
     Entry,
@@ -54,6 +55,7 @@ from automation.runs.record import (
     run_id,
 )
 from automation.runs.record import SUCCEEDED as ENDED_WELL
+from automation.runs.run_texts import RUN_AGAIN
 from automation.runs.store import RunStore
 from automation.settings import AutomationSettings
 from components.manifests.function import revision_tag
@@ -161,20 +163,39 @@ class DurableFunctions:
             fields={"service_name": name, "invocation_id": call.invocation_id, "run_id": run.id},
         )
 
-    def retry_run(self, run: str, step: str, by: str) -> Execution:
-        """Start a run with an earlier run's input and the current code. See DurableRuns."""
-        previous = self.executions.find(run)
+    def retry_run(self, run: str, step: str | None, by: str, *, again: bool = False) -> Execution:
+        """Start a run with an earlier run's input and the current code. See RunStarter.
+
+        A run has one retry, whose ID follows from its own. A further retry is that of the last one.
+        """
+        last = previous = self.executions.find(run)
         if previous.is_running:
             raise RequestRejected("the run has not finished: cancel it first", status=409)
-        reused_steps = previous.before(find_step_id(previous, step)) if step else []
-        source = rerun_source(previous.origin["event"]["source"], self._system.uuid().hex)
-        event = {**previous.origin["event"], "source": source}
+        if step is None and "parent" in previous.origin:
+            raise RequestRejected("another durable run has invoked it; retry that run", status=409)
+        start_at = find_failed_step(previous) if step is None else step and find_step_id(previous, step)
+        reused_steps = [] if step == "" else previous.before(start_at)
         function = FunctionId(*previous.origin["function"])
-        name = run_id(function, event["source"], event["id"])
+        while True:
+            event = {**last.origin["event"], "source": rerun_source(last.origin["event"]["source"], last.id)}
+            name = run_id(function, event["source"], event["id"])
+            try:
+                last = self.executions.find(name)
+            except RequestRejected:
+                break
+        if last.id != run and (last.is_running or last.status == SUCCEEDED) and not again:
+            state = "is running" if last.is_running else "has succeeded"
+            raise RequestRejected(
+                f"this run was retried as {last.id}, which {state}; {RUN_AGAIN}", status=409
+            )
         copied = {key: previous.origin[key] for key in _COPIED_ON_RETRY}
         origin = {"name": name, "event": event, "invocation_id": name, "by": by, "kept": reused_steps}
-        state = self._find_runnable(function)
-        return self.executions.start(name, {**self._function_origin(state), **copied, **origin})
+        origin |= {"retried_event": last.origin["event"], "claim": self._system.uuid().hex}
+        runnable = self._find_runnable(function)
+        retry = self.executions.start(name, {**self._function_origin(runnable), **copied, **origin})
+        if retry.origin.get("claim") != origin["claim"]:
+            raise RequestRejected(f"this run is already being retried as {name}", status=409)
+        return retry
 
     def start(self, name: str, payload: str, run_name: str, sender: Sender, tenant: str = "") -> Execution:
         """Start a run like AWS's Invoke. A named run is started only once."""
@@ -286,7 +307,11 @@ class DurableFunctions:
     def on_started(self, execution: Execution) -> None:
         open_run = OpenRun(execution.revisions[-1], execution.id)
         self.open_runs.add(FunctionId(*execution.origin["function"]), open_run)
-        self._store.add([_entry(execution, STARTED, execution.started_at)])
+        entries = [started := _entry(execution, STARTED, execution.started_at)]
+        if event := execution.origin.get("retried_event"):
+            retry = replace(started, kind=RESENT, event=TriggeringEvent(**event), is_durable=False)
+            entries = [replace(started, retry_of=retry.run_id), replace(retry, retried_as=execution.id)]
+        self._store.add(entries)
         self.outcomes[OUTCOMES[0]] += 1
 
     def on_suspended(self, execution: Execution) -> None:

@@ -251,8 +251,8 @@ class Execution:
         return list(latest)[::-1]
 
     def before(self, operation: str) -> list[dict[str, Any]]:
-        """Return the completed operations before another one, for a run that restarts there."""
-        ancestors, parent = {self.id}, self.operations[operation].parent_id
+        """Return the completed operations before another one, or all for "", for a run that restarts."""
+        ancestors, parent = {self.id}, operation and self.operations[operation].parent_id
         while parent:  # a context that contains the operation is not complete
             ancestors.add(parent)
             parent = self.operations[parent].parent_id

@@ -183,6 +183,12 @@ def find_step_id(run: Execution, step: str) -> str:
     raise RequestRejected(f"the run has no step {step!r}; named steps: {names or 'none'}")
 
 
+def find_failed_step(run: Execution) -> str:
+    """Return the ID of the last outermost step that has not succeeded, or an empty string."""
+    failed = [step.id for step in _steps(run) if not step.parent and step.state != "succeeded"]
+    return failed[-1] if failed else ""
+
+
 def _operations(run: Execution) -> list[Operation]:
     """Return a copy of a run's operations, because handlers add more concurrently."""
     return list(run.operations.values())[1:]

@@ -52,8 +52,11 @@ class RunStarter(Protocol):
         Raises PlatformError and RequestRejected.
         """
 
-    def retry_run(self, run: str, step: str, by: str) -> Execution:
-        """Start a run with an earlier run's input. With `step`, reuse all results before that step."""
+    def retry_run(self, run: str, step: str | None, by: str, *, again: bool = False) -> Execution:
+        """Start a run with an earlier run's input, and with its results before `step`, unless that is empty.
+
+        None stands for the point of failure. Only `again` repeats a retry that runs or has succeeded.
+        """
 
     def stop_all(self, function: FunctionId) -> None:
         """Stop the runs of a function."""
@@ -170,9 +173,10 @@ class DurableRuns:
                 return await self._readers.run(read, requester())
         return None
 
-    async def retry_run(self, run: str, step: str, by: str) -> str:
+    async def retry_run(self, run: str, step: str | None, by: str, *, again: bool = False) -> str:
         """Retry a finished run from a step or from the start, and return the new run's ID."""
-        return (await self._handlers.run(lambda: self._starter.retry_run(run, step, by), requester())).id
+        retry = partial(self._starter.retry_run, run, step, by, again=again)
+        return (await self._handlers.run(retry, requester())).id
 
     async def complete_step(
         self, run: str, step: str, payload: str | None, error: Mapping[str, Any] | None, by: str = ""

@@ -17,6 +17,7 @@ from automation.events.model import FunctionId, Invocation, JobStart, Reply
 from automation.events.types import TYPE_PREFIX
 from automation.functions.admission import node_selector_problems
 from automation.functions.build_queue import BuildQueue
+from automation.functions.job_status import job_end
 from automation.functions.pod_status import scheduling_wait_message
 from automation.functions.program import function_args
 from automation.functions.replies import ACCEPTED
@@ -137,15 +138,19 @@ class JobRuns:
         pod = self._cluster.pod(job)
         return scheduling_wait_message(pod) if pod else self._cluster.rejection_reason(job)
 
-    def retry(self, run: Run, by: str) -> None:
-        """Retry a finished run with the current revision and limits."""
+    def retry(self, run: Run, by: str) -> bool:
+        """Retry a finished run with the current revision and limits. Return False if a retry has started."""
         state, message = self._find_state(run.function), self._store.event(run.id)
         if message is None or state.jobs is None:
             raise FunctionNotReady(f"Jobs are no longer enabled for {run.function}: add `jobs` to its spec")
         self._quotas.require_job(run.function, usage_of(state.jobs))
         number = run.attempts + 1
-        while not self._create_job(state, message, state.jobs, number=number, by=by):
-            number += 1  # a Job with this name exists, but its start was not recorded
+        while not self._create_job(state, message, state.jobs, number=number, by=by, is_retry=True):
+            name = job_name(run.id, number)
+            if any(job["metadata"]["name"] == name and not job_end(job) for job in self._cluster.jobs()):
+                return False
+            number += 1  # a Job with this name has ended, but its start was not recorded
+        return True
 
     def queue(self) -> BuildQueue:
         """Return the cached queue. Listing all Jobs is expensive, and the limits are approximate."""
@@ -155,7 +160,14 @@ class JobRuns:
         return self._cached_queue[1]
 
     def _create_job(
-        self, state: FunctionState, message: bytes, limits: JobLimits, number: int, by: str
+        self,
+        state: FunctionState,
+        message: bytes,
+        limits: JobLimits,
+        number: int,
+        by: str,
+        *,
+        is_retry: bool = False,
     ) -> bool:
         """Create the suspended Job for an attempt. Return False if it already exists."""
         deployment = require_deployment(state)
@@ -191,7 +203,8 @@ class JobRuns:
         )
         self._store.save_event(entry.run_id, message)
         is_new = self._cluster.create(job)
-        self._store.add([entry])
+        if is_new or not is_retry:
+            self._store.add([entry])
         return is_new
 
     def _validated_limits(self, event: JobStart, limits: JobLimits) -> JobLimits:

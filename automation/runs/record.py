@@ -1,6 +1,7 @@
 """The record of a run: append-only entries, and the run that they fold into. Pure.
 
     runs/entries/{run}/{time}-{kind}-{pod}.json              an entry
+    runs/entries/{run}/retry.json                            the entry of the last retry, as its claim
     runs/entries/{run}/event                                 the original event
     runs/functions/{tenant}/{parser}/{time}/{run}/{calls}    empty; index by function
     runs/latest/{time}/{tenant}/{parser}/{run}/{calls}       empty; index of all functions
@@ -162,6 +163,9 @@ class Entry:
     max_attempts: int = 0
     retries_all: bool = False
     """The revision's `spec.retries`, if the entry is a failure."""
+    retry_of: str = ""
+    retried_as: str = ""
+    """The IDs of the durable run that this one retries, and of the one that retries it."""
 
     @property
     def run_id(self) -> str:
@@ -177,7 +181,8 @@ class Entry:
     @property
     def root(self) -> str:
         """Prefix of its keys, one of ROOTS."""
-        return ROOTS[self.is_durable]
+        # Release 0.6.0 cannot fold a retry that has `is_durable`, but it must last as long as its run.
+        return ROOTS[self.is_durable or bool(self.retried_as)]
 
     @property
     def index_keys(self) -> tuple[str, ...]:
@@ -366,6 +371,8 @@ class Run:
             "first_revision": self.first_revision,
             "first_failed_at": self.first_failed_at.isoformat() if self.first_failed_at else None,
             "attempts": self.attempts,
+            "retry_of": next((entry.retry_of for entry in self.history if entry.retry_of), None),
+            "retried_as": next((entry.retried_as for entry in self.history if entry.retried_as), None),
             "more": self.more,
             "began_at": self.began_at.isoformat(),
             "ended_at": self.ended_at.isoformat(),
@@ -452,6 +459,11 @@ def event_key(run: str) -> str:
     return f"{ROOTS[0]}{entries_prefix(run)}event"
 
 
+def claim_key(run: str) -> str:
+    """Return the key that a retry of a stored invocation must change before it starts."""
+    return f"{ROOTS[0]}{entries_prefix(run)}retry.json"
+
+
 def fold(
     entries: Iterable[Entry], now: datetime.datetime | None = None, *, has_event: bool = False
 ) -> Run | None:
@@ -471,7 +483,7 @@ def fold(
         last = replace(last, event=with_subject[-1].event)
     started_at = min(entry.at - datetime.timedelta(milliseconds=entry.duration_ms or 0) for entry in attempts)
     later_kinds = [entry.kind for entry in history if entry.at > last.at]
-    last_action = next((kind for kind in reversed(later_kinds) if kind in (RESENT, CANCELLED)), FAILED)
+    last_action = later_kinds[-1] if later_kinds and later_kinds[-1] in (RESENT, CANCELLED) else FAILED
     return Run(
         id=last.run_id,
         function=last.function,
@@ -544,11 +556,12 @@ def _fold_durable(history: list[Entry]) -> Run:
     state = _STATE_BY_ENTRY_KIND[last.kind]
     if state == FAILED and (logged_failures := [entry for entry in history if entry.kind == FAILED]):
         last = replace(logged_failures[-1], message=last.message, code=last.code)
+    retries = [entry for entry in history if entry.retried_as]
     duration_ms = None if last is first else (durable_entries[-1].at - first.at).total_seconds() * 1000
     return Run(
         id=first.run_id,
         function=first.function,
-        state=state,
+        state=RESENT if retries and state == FAILED else state,
         kind=DURABLE,
         entry=replace(
             last, event=first.event, revision=durable_entries[-1].revision, duration_ms=duration_ms
@@ -558,7 +571,7 @@ def _fold_durable(history: list[Entry]) -> Run:
         attempts=1,
         more=0,
         has_event=True,
-        history=tuple(durable_entries),
+        history=(*durable_entries, *retries),
     )
 
 

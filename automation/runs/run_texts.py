@@ -5,9 +5,12 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from automation.api_types.runs import JobProgressJson, RunJson, StepJson
+from automation.api_types.runs import JobProgressJson, RunDetailsJson, RunJson, StepJson
 from automation.events.schedule_events import schedule_of
 from automation.functions.texts import describe_blockage, invocation_kind, is_blocked
+
+RUN_AGAIN: Final = "to run it again anyway, add --again to `runs retry`, or again=true to the request"
+ALREADY_RETRIED: Final = f"a retry of this run has started, and has no result yet; {RUN_AGAIN}"
 
 _TITLE_FIELDS: Final = ("order", "order_id", "orderId", "id")
 """Fields of an event's data that identify its subject."""
@@ -68,6 +71,29 @@ def is_http_request(run: RunJson) -> bool:
 def is_retryable(run: RunJson) -> bool:
     """Return whether a run's event may still exist. A direct request never becomes a dead letter."""
     return run["has_data"] or run["event"]["source"] != _DIRECT_SOURCE
+
+
+def retry_obstacle(run: RunDetailsJson, *, again: bool = False) -> str:
+    """Return why a run cannot be retried, or "". For a run with `retried_as`, its last retry decides."""
+    kinds = [entry["what"] for entry in run.get("history", ())]
+    if run["state"] in ("waiting", "running"):
+        return f"this run is {run['state']}: wait until it finishes, or cancel it first"
+    if run["kind"] == "call" and kinds == ["succeeded"]:
+        return "cannot retry a successful invocation; to repeat it, send its data as a new invocation"
+    if at := run.get("next_try_at"):
+        return (
+            f"the platform is still retrying this event (next attempt at {at[11:19]} UTC); retry it "
+            "manually if that attempt also fails"
+        )
+    if again or run.get("retried_as"):
+        return ""
+    if run["state"] == "succeeded" and (
+        run["kind"] == "call" or run.get("retry_of") or kinds.count("asked") > 1
+    ):
+        return f"a retry of this run has succeeded; {RUN_AGAIN}"
+    # Only a sample of failures is recorded, so a new dead letter may be the only sign that a retry failed.
+    is_pending = run["state"] == "sent-again" and (run["has_data"] or not run.get("dead_letter", True))
+    return ALREADY_RETRIED if is_pending else ""
 
 
 def with_subject(run: RunJson, letter: Mapping[str, Any] | None) -> RunJson:

@@ -219,6 +219,18 @@ class RunStore:
         self.add(entries)
         return len(entries)
 
+    def claim_retry(self, run: Run, entry: Entry) -> bool:
+        """Store the entry of a retry. Return False if another retry has started since `run` was read."""
+        known = {earlier.key for earlier in run.history}
+        return self._objects.update(
+            record.claim_key(run.id),
+            lambda claim: entry.dumps() if not claim or Entry.loads(claim).key in known else None,
+        )
+
+    def release_retry(self, run: Run) -> None:
+        """Withdraw the claim of a retry that has not started."""
+        self._objects.delete(record.claim_key(run.id))
+
     def close(self) -> None:
         """Release threads."""
         self._threads.shutdown(wait=False, cancel_futures=True)
@@ -243,7 +255,7 @@ class RunStore:
         run_id = ids.pop()
         entries = [key for key in keys if key.endswith(".json")][-MAX_ENTRIES:]
         bodies = [body for body in map(self._objects.get, entries) if body]
-        return list(map(Entry.loads, bodies)), record.event_key(run_id) in keys
+        return list(map(Entry.loads, dict.fromkeys(bodies))), record.event_key(run_id) in keys
 
     def _add(self, function: FunctionId, entries: Sequence[Entry], event: bytes) -> None:
         stored = self._select_affordable(function, entries, event)
@@ -385,11 +397,28 @@ class Runs:
 
     async def add(self, entry: Entry, event: bytes | None = None) -> None:
         """Add an entry, and store the run's event if there is one. Errors are logged, not raised."""
+        await self.add_all([entry], event)
+
+    async def add_all(self, entries: Sequence[Entry], event: bytes | None = None) -> None:
+        """Like `add`, for any number of entries."""
         try:
-            await self._writers.run(lambda: self._store.add([entry], event), requester())
+            if entries:
+                await self._writers.run(lambda: self._store.add(entries, event), requester())
         except PlatformError as error:
-            extra = {"kl_run": entry.run_id, "kl_error": error.message}
+            extra = {"kl_run": entries[0].run_id, "kl_error": error.message}
             _LOG.warning("failed to record an invocation as a run", extra=extra)
+
+    async def find_all(self, ids: Iterable[str]) -> tuple[Run, ...]:
+        """See `RunStore.find_all`."""
+        return await self._readers.run(lambda: self._store.find_all(ids), requester())
+
+    async def claim_retry(self, run: Run, entry: Entry) -> bool:
+        """See `RunStore.claim_retry`."""
+        return await self._writers.run(lambda: self._store.claim_retry(run, entry), requester())
+
+    async def release_retry(self, run: Run) -> None:
+        """See `RunStore.release_retry`."""
+        await self._writers.run(lambda: self._store.release_retry(run), requester())
 
     async def dismiss(self, ids: Iterable[str], by: str) -> int:
         """See `RunStore.dismiss`."""

@@ -8,6 +8,7 @@ from typing import Final
 
 from automation.api_types.builds import BuildJson
 from automation.api_types.runs import RunDetailsJson, RunJson
+from automation.runs.run_texts import retry_obstacle
 from kn_lambda.api.client import Service
 from kn_lambda.api.transport import build_path
 from kn_lambda.errors import CommandError, Exit
@@ -94,22 +95,19 @@ def preview_callback(service: Service, run_id: str, step: str, output: Output, *
     print_dry_run(output, message, run["id"], run_id=run["id"], step=name)
 
 
-def check_run_retry(service: Service, run_id: str, step: str) -> RunDetailsJson:
-    """Return the run that `runs retry` would retry. Raises CommandError if it cannot be retried."""
-    run = _read_run(service, run_id)
-    if run["kind"] == "call":
-        if [entry["what"] for entry in run["history"]] == ["succeeded"]:
-            raise CommandError("cannot retry a successful invocation; send its data as a new invocation")
-        if next_attempt := run.get("next_try_at"):
-            raise CommandError(f"the platform is still retrying this event (next attempt at {next_attempt})")
-    elif run["state"] in ACTIVE_STATES:
-        raise CommandError(f"this run is {run['state']}: wait until it finishes, or cancel it first")
-    elif step and run["kind"] == "durable":
+def preview_run_retry(service: Service, run_id: str, step: str, output: Output, *, again: bool) -> None:
+    """Print which run `runs retry` would retry."""
+    last = run = _read_run(service, run_id)
+    while not again and (retry_id := last.get("retried_as")):
+        last = service.get_run(retry_id)
+    if obstacle := retry_obstacle(last, again=again):
+        raise CommandError(obstacle if last is run else f"it was retried as {last['id']}: {obstacle}")
+    if step and run["kind"] == "durable":
         steps = run.get("steps") or ()
         if not any(known["name"] == step or known["id"].startswith(step) for known in steps):
             names = ", ".join(dict.fromkeys(known["name"] for known in steps if known["name"]))
             raise CommandError(f"the run has no step {step!r}; named steps: {names or 'none'}")
-    return run
+    print_dry_run(output, f"{_describe_run(run)} would be retried", run["id"], run_id=run["id"])
 
 
 def preview_plan_decision(service: Service, plan_id: str, output: Output, *, approves: bool) -> None:

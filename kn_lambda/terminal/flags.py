@@ -477,13 +477,13 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _positional("run", _RUN_ID, default=""),
         _flag(
             "--all",
-            f"retry all failed invocations of a function (default: {_THIS_FUNCTION}); "
-            "Jobs and durable runs are skipped",
+            f"replay a function's dead letters, and retry its other failed runs (default: {_THIS_FUNCTION})",
             "NAME",
             nargs="?",
             const=None,
         ),
-        _dry_run("list the selected runs without retrying them"),
+        _switch("--again", "retry the run even if a retry of it is running or has succeeded"),
+        _dry_run("show what would be retried"),
         _YES,
         _flag(
             "--from",

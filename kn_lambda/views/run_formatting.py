@@ -96,7 +96,10 @@ def next_command(run: RunDetailsJson) -> str:
         )
     if run["state"] in ACTIVE_STATES:
         return f"logs {name} --follow"
-    if run["state"] == "succeeded" or run.get("next_try_at"):
+    if retry_id := run.get("retried_as"):
+        return f"show {retry_id[:RUN_CHARACTERS]}"
+    is_pending = run["state"] == "sent-again" and not run.get("dead_letter")
+    if run["state"] == "succeeded" or is_pending or run.get("next_try_at"):
         return ""
     if run["kind"] == "call" and not run.get("has_data") and not run.get("dead_letter", True):
         return f"cancel {name}" if run["state"] == "failed" else ""  # A retry needs the event.
@@ -115,6 +118,9 @@ def format_run(run: RunDetailsJson, output: Output, trace: TraceJson | None = No
         function_note = f" in {sanitize(frame['function'])}" if frame["function"] else ""
         yield f"  {sanitize(frame['file'])}, line {frame['line']}{function_note}"
     yield _summarize_run(run, output)
+    for label, other in (("retry of", run.get("retry_of")), ("retried as", run.get("retried_as"))):
+        if other:
+            yield f"{label} run {other[:RUN_CHARACTERS]}"
     if run["kind"] == "call":
         yield f"cold start: {start_texts.describe_start(run)}"
     if slow_imports := start_texts.describe_imports(run.get("startup")):

@@ -259,7 +259,7 @@ async def replay(gateway: DeadLetterGateway, request: Request, run: Run) -> None
     reason = (
         "that of a synchronous invocation is kept only if it is JSON, and small enough"
         if run.entry.event.type.endswith(".invoke.sync")
-        else "it is not in the dead-letter queue"
+        else "it is not in the dead-letter queue, so it was replayed, purged or discarded, or has expired"
     )
     raise StateConflict(f"the event of this invocation is not stored: {reason}; ask its sender to resend it")
 

@@ -87,7 +87,11 @@ def endpoints(
 
     async def replay(request: Request) -> Response:
         fields = await read_object(request, _EXAMPLE)
-        query = parse_query(fields, count=_DEFAULT_REPLAY_COUNT, also=frozenset(("place", "force")))
+        query = parse_query(fields, count=_DEFAULT_REPLAY_COUNT, also=frozenset(("place", "force", "ids")))
+        if (ids := fields.get("ids")) is not None:
+            if not (isinstance(ids, list) and all(isinstance(letter_id, str) for letter_id in ids)):
+                raise InvalidEvent("ids: must be a list of the IDs of dead letters")
+            query = replace(query, ids=frozenset(ids))
         return JSONResponse((await run_replay(request, fields, query)).document())
 
     async def replay_one(request: Request) -> Response:

@@ -1,26 +1,61 @@
-"""Endpoints that retry runs."""
+"""Endpoints that retry one run, or all failures of a function.
 
+Of several requests, only one starts a retry, also across replicas. A dead letter leaves its queue under the
+queue's lock. A stored invocation is claimed with a conditional write. The retry of a Job or of a durable run
+has a fixed name, which can be created once.
+"""
+
+import asyncio
 import datetime
-from dataclasses import replace
-from typing import Any
+import json
+import re
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
+from urllib.parse import urlencode
 
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.adapters.http.failures import describe_response
+from automation.api_types.runs import RetryAllJson, RetryCountsJson, RetryProblemJson
 from automation.concurrency import large_payloads
-from automation.events.model import Invocation
+from automation.dead_letters.filters import MAX_COUNT
+from automation.dead_letters.stores import DeadLetterQueue, QueueInUse
+from automation.errors import DependencyUnavailable, FunctionNotReady, InvalidEvent, PlatformError
+from automation.events.model import FunctionId, Invocation
 from automation.events.results import MIN_ERROR_STATUS
+from automation.events.string_formats import Syntax
+from automation.events.types import NOTIFI_TYPE_PREFIX, TYPE_PREFIX
 from automation.invocations.responses import as_entry, response_json
 from automation.periodic.periodic_tasks import RUNS
-from automation.runs.record import DURABLE, JOB, RESENT, RUNNING, WAITING, Run
+from automation.runs.record import CALL, DURABLE, FAILED, JOB, RESENT, SUCCEEDED, Entry, Run, milliseconds
+from automation.runs.record import run_id as derive_run_id
 from automation.runs.redaction import redact_response
+from automation.runs.run_texts import ALREADY_RETRIED, retry_obstacle
+from automation.runs.store import MAX_LIMIT, Query
 from service.clients import dead_letter_client
 from service.http.cloudevents import STRUCTURED_HEADERS, read
-from service.http.errors import StateConflict
+from service.http.dry_runs import reject_dry_run_body
+from service.http.errors import StateConflict, StillProcessing
 from service.http.request_context import RequestContext
 from service.http.responses import JSONResponse
+from service.rest import parameters
+from service.rest.functions import require_function
 from service.rest.runs import RunDependencies, conflict_if_rejected, get_requested_run
 from service.routes.routing import Endpoint
+
+RETRY_SECONDS: Final = 15.0
+"""A request starts no further retry after this time, because its sender is waiting."""
+_REPLAY_BATCH: Final = 50
+"""A replay locks the queue for all tenants, and takes a tenth of a second for each dead letter."""
+_RUNS: Final = "runs"
+_PLACES: Final = (*DeadLetterQueue, _RUNS)
+_INVOKING_TYPES: Final = (f"{TYPE_PREFIX}invoke.", f"{NOTIFI_TYPE_PREFIX}job.start")
+_TOKEN: Final = re.compile(rf"([0-9]{{1,13}})/({'|'.join(_PLACES)})/([!-~]{{0,200}})")
+_CONTINUE: Final = Syntax("`continue` of the previous response", lambda text: bool(_TOKEN.fullmatch(text)))
+_STEP: Final = Syntax("the name of a step, of up to 256 characters", lambda text: len(text) <= 256)
 
 
 def endpoints(service: RunDependencies) -> list[Endpoint]:
@@ -28,9 +63,23 @@ def endpoints(service: RunDependencies) -> list[Endpoint]:
 
     async def retry(request: Request) -> Response:
         run = await get_requested_run(service, request)
+        parameters.validate(request.query_params, {"from": _STEP, "again": parameters.BOOLEAN})
         return JSONResponse(await retry_run(service, request, run))
 
-    return [Endpoint("POST", "/runs/{run_id}/retry", retry)]
+    async def retry_function(request: Request) -> Response:
+        function = parameters.function_from_path(request)
+        values = parameters.validate(
+            request.query_params, {"dry_run": parameters.BOOLEAN, "continue": _CONTINUE}
+        )
+        if not (dry_run := values.get("dry_run") == "true"):
+            await reject_dry_run_body(request)
+        after = values.get("continue", "")
+        return JSONResponse(await retry_all(service, request, function, dry_run=dry_run, after=after))
+
+    return [
+        Endpoint("POST", "/runs/{run_id}/retry", retry),
+        Endpoint("POST", "/functions/{third_party_id}/{parser_id}/retry", retry_function),
+    ]
 
 
 async def retry_run(
@@ -38,57 +87,230 @@ async def retry_run(
 ) -> dict[str, Any]:
     """Resend a run's event to the current revision, and return the result. Raises PlatformError.
 
-    The event is stored if the invocation was synchronous. Otherwise it is a dead letter. A request that
-    retries several runs passes a context for each.
+    A request that retries several runs passes a context for each. Its durable runs resume where they failed.
     """
+    again, by = request.query_params.get("again") == "true", request.state.holder.name
+    if obstacle := retry_obstacle(run.as_details_json(), again=again):
+        raise StateConflict(obstacle)
     if run.kind == JOB:
-        if run.state in (WAITING, RUNNING):
-            raise StateConflict(f"this run is {run.state}: wait until it finishes, or cancel it first")
-        await service.readers.call(service.job_runs.retry, run, request.state.holder.name)
+        if not await service.readers.call(service.job_runs.retry, run, by):
+            raise StateConflict("this run is already being retried: wait until it finishes")
         service.periodic_tasks.trigger(RUNS)
-        return {"run_id": run.id, "status": "accepted", "message": "the run is being retried", "result": None}
+        return _accepted(run.id, "the run is being retried")
     if run.kind == DURABLE:
-        return await _retry_durable(service, request, run)
-    if run.succeeded_first_try:
-        raise StateConflict(
-            "cannot retry a successful invocation; to repeat it, send its data as a new invocation"
-        )
-    if run.next_try_at:
-        raise StateConflict(
-            f"the platform is still retrying this event (next attempt at {run.next_try_at:%H:%M:%S} UTC); "
-            "retry it manually if that attempt also fails"
-        )
-    message, context = await service.runs.event(run.id), context or request.state.context
+        step = None if context else request.query_params.get("from", "")
+        retry_id = await conflict_if_rejected(service.durable_runs.retry_run(run.id, step, by, again=again))
+        return _accepted(retry_id, f"the run is being retried as {retry_id}")
     # Take the time first: a fast function can fail again before the replay request returns.
-    now = datetime.datetime.now(datetime.UTC)
-    retry_entry = replace(
-        run.entry, kind=RESENT, at=now, pod="", lines=(), more=0, by=request.state.holder.name
-    )
-    if message is None:
-        await dead_letter_client.replay(service.letters, request, run)
-        await service.runs.add(retry_entry)
-        return {"run_id": run.id, "status": "accepted", "message": "the event was resent", "result": None}
+    entry = _retry_entry(run, by)
+    if message := await service.runs.event(run.id):
+        return await _invoke(service, run, entry, message, context or request.state.context)
+    await dead_letter_client.replay(service.letters, request, run)
+    await service.runs.add(entry)
+    return _accepted(run.id, "the event was resent")
+
+
+async def _invoke(
+    service: RunDependencies, run: Run, entry: Entry, message: bytes, context: RequestContext
+) -> dict[str, Any]:
+    """Repeat a synchronous invocation. If this replica dies meanwhile, the retry counts as running."""
     incoming = await large_payloads.run(len(message), read, STRUCTURED_HEADERS, message, context)
-    await service.runs.add(retry_entry)
-    event, reply = await service.cloud_events.process(incoming, context, again=True)
+    if not await service.runs.claim_retry(run, entry):
+        raise StateConflict(ALREADY_RETRIED)
+    try:
+        event, reply = await service.cloud_events.process(incoming, context, again=True)
+    except StillProcessing:
+        raise StateConflict("the retry is still running; read the run later for its result") from None
+    except PlatformError:  # The handler has not run.
+        await service.runs.release_retry(run)
+        raise
+    await service.runs.add(entry)
     if reply.answer is None or not isinstance(event, Invocation):
-        return {"run_id": run.id, "status": "accepted", "message": reply.message, "result": None}
-    await service.runs.add(as_entry(event, reply.answer, datetime.datetime.now(datetime.UTC)))
+        return _accepted(run.id, reply.message)
+    await service.runs.add(as_entry(event, reply.answer, _time_after(entry.at)))
     status = "failed" if reply.answer.status >= MIN_ERROR_STATUS else "succeeded"
     result = redact_response(response_json(reply.answer)) if run.is_redacted else response_json(reply.answer)
     return {"run_id": run.id, "status": status, "message": reply.message, "result": result}
 
 
-async def _retry_durable(service: RunDependencies, request: Request, run: Run) -> dict[str, Any]:
-    """Start a new run with the data of a finished one, optionally `from` a step.
+def _accepted(run_id: str, message: str) -> dict[str, Any]:
+    return {"run_id": run_id, "status": "accepted", "message": message, "result": None}
 
-    Raises StateConflict.
+
+def _retry_entry(run: Run, by: str) -> Entry:
+    at = _time_after(run.history[-1].at)
+    return Entry(
+        kind=RESENT, function=run.function, event=run.entry.event, at=at, by=by, revision=run.entry.revision
+    )
+
+
+def _time_after(earlier: datetime.datetime) -> datetime.datetime:
+    """Return the current time, or a later one if the clock that gave `earlier` is ahead."""
+    return max(datetime.datetime.now(datetime.UTC), earlier + datetime.timedelta(milliseconds=1))
+
+
+async def retry_all(
+    service: RunDependencies,
+    request: Request,
+    function: FunctionId,
+    *,
+    dry_run: bool = False,
+    after: str = "",
+) -> RetryAllJson:
+    """Replay a function's dead letters, and retry its failed runs that have none. Raises PlatformError.
+
+    `after` is `continue` of an earlier response. It excludes what has failed since the first request.
     """
-    step, user_name = request.query_params.get("from", ""), request.state.holder.name
-    new_run_id = await conflict_if_rejected(service.durable_runs.retry_run(run.id, step, user_name))
-    return {
-        "run_id": new_run_id,
-        "status": "accepted",
-        "message": f"the run is being retried as {new_run_id}",
-        "result": None,
-    }
+    await require_function(function, service.live_status.describe)
+    token = _TOKEN.fullmatch(after)
+    until_ms, place, cursor = token.groups() if token else (int(time.time() * 1000), _PLACES[0], "")
+    retry = _FunctionRetry(service, request, function, dry_run, int(until_ms), place, cursor)
+    first = retry.token
+    await retry.run()
+    return {**retry.report, "complete": not retry.place, "continue": first if dry_run else retry.token}
+
+
+@dataclass
+class _FunctionRetry:
+    """One request's part of the work. It can be repeated, because nothing is selected after its retry."""
+
+    service: RunDependencies
+    request: Request
+    function: FunctionId
+    dry_run: bool
+    until_ms: int
+    place: str
+    """One of _PLACES, or empty at the end."""
+    cursor: str
+    report: RetryCountsJson = field(
+        default_factory=lambda: RetryCountsJson(dead_letters=0, runs=0, failures=[], skipped=[], stopped=None)
+    )
+    deadline: float = field(default_factory=lambda: time.monotonic() + RETRY_SECONDS)
+    with_letter: set[str] = field(default_factory=set)
+    """The IDs of the runs whose dead letters were seen."""
+
+    @property
+    def token(self) -> str | None:
+        return f"{self.until_ms}/{self.place}/{self.cursor}" if self.place else None
+
+    async def run(self) -> None:
+        if not self.dry_run:
+            # Dead letters have times in whole seconds. One that fails again must get a later one.
+            await asyncio.sleep(min(1, self.until_ms // 1000 + 1 - time.time()))
+        while self.place and not self.report["stopped"] and time.monotonic() < self.deadline:
+            try:
+                cursor = await (self._retry_runs() if self.place == _RUNS else self._replay_letters())
+            except PlatformError as error:
+                if self.dry_run:
+                    raise
+                if not isinstance(error, QueueInUse):  # The attempt has waited for the lock.
+                    self.report["stopped"] = error.message
+                continue
+            if cursor is None:
+                self.place = (*_PLACES, "")[_PLACES.index(self.place) + 1]
+            self.cursor = cursor or ""
+
+    async def _replay_letters(self) -> str | None:
+        """Replay a page of dead letters. Return the cursor to continue with, or None at the end."""
+        if not self.service.letters.is_enabled:
+            return None
+        tenant, name = self.function.third_party_id, self.function.parser_id
+        selection = {"place": self.place, "third_party_id": tenant, "parser_id": name}
+        query = {**selection, "count": MAX_COUNT if self.dry_run else _REPLAY_BATCH, "after": self.cursor}
+        page = await self._ask("GET", f"letters?{urlencode(query)}")
+        if not page["complete"]:
+            raise DependencyUnavailable("the dead-letter queue could not be read in time; retry later")
+        letters = [letter for letter in page["letters"] if self._is_selected(letter)]
+        run_ids = {
+            letter["id"]: derive_run_id(self.function, letter["source"] or "", letter["event_id"] or "")
+            for letter in letters
+        }
+        self.with_letter.update(run_ids.values())
+        if self.dry_run:
+            self.report["dead_letters"] += len(letters)
+        elif letters and not await self._replay(selection, run_ids, len(letters)):
+            return self.cursor
+        return str(page["next"] or "") or None
+
+    def _is_selected(self, letter: Mapping[str, Any]) -> bool:
+        """Whether a dead letter is a failed invocation. Overflow has not failed, and replays itself."""
+        is_invocation = letter["call"] or (letter["type"] or "").startswith(_INVOKING_TYPES)
+        stored_ms = letter["kept_at"] and milliseconds(datetime.datetime.fromisoformat(letter["kept_at"]))
+        return bool(is_invocation) and not letter["is_overflow"] and (stored_ms or 0) <= self.until_ms
+
+    async def _replay(self, selection: Mapping[str, str], run_ids: Mapping[str, str], count: int) -> bool:
+        """Replay dead letters, given with their runs' IDs. Return whether all of them were attempted."""
+        runs = {run.id: run for run in await self.service.runs.find_all(set(run_ids.values()))}
+        succeeded = {run.id: run for run in runs.values() if run.state == SUCCEEDED}
+        entries = {run.id: _retry_entry(run, self.request.state.holder.name) for run in runs.values()}
+        ids = [letter_id for letter_id, run_id in run_ids.items() if run_id not in succeeded]
+        result = await self._ask("POST", "replay", {**selection, "ids": ids, "count": count})
+        self.report["dead_letters"] += result["replayed"]
+        replayed = filter(None, (entries.get(run_ids[letter["id"]]) for letter in result["letters"]))
+        await self.service.runs.add_all([entry for entry in replayed if runs[entry.run_id].kind == CALL])
+        is_done = not result["stopped"] and (result["complete"] or result["replayed"] == count)
+        if not is_done and result["replayed"]:
+            return False
+        self.report["stopped"] = result["stopped"]
+        self.report["failures"] += [
+            {"run_id": run_ids[failure["id"]], "event_id": failure["event_id"], "message": failure["error"]}
+            for failure in result["failures"]
+        ]
+        reason = "it has succeeded since; purge its dead letter"
+        self.report["skipped"] += [_describe_problem(run, reason) for run in succeeded.values()]
+        return not result["stopped"]
+
+    async def _ask(self, method: str, target: str, body: object = None) -> Any:
+        """Return a response of the dead-letter service. Raises PlatformError."""
+        content = json.dumps(body).encode() if body else b""
+        response = await self.service.letters.request(self.request, method, f"/api/dlq/{target}", content)
+        if response.status != 200:
+            error = QueueInUse if response.status == 409 else DependencyUnavailable
+            raise error(f"cannot access dead letters: {describe_response(response.status, response.body)}")
+        return json.loads(response.body)
+
+    async def _retry_runs(self) -> str | None:
+        """Retry a page of runs, oldest first. Return the cursor to continue with, or None at the end."""
+        tenant, name = self.function.third_party_id, self.function.parser_id
+        query = Query(third_party_id=tenant, parser_id=name, limit=MAX_LIMIT, after=self.cursor)
+        page = await self.service.runs.list(query)
+        skipped = list[RetryProblemJson]()
+        for run in self._select_runs(page.runs):
+            is_lost = not (run.has_event or run.next_try_at)
+            if reason := "its event is not stored" if is_lost else retry_obstacle(run.as_details_json()):
+                skipped.append(_describe_problem(run, reason))
+            elif self.dry_run:
+                self.report["runs"] += 1
+            elif time.monotonic() > self.deadline:
+                return self.cursor
+            else:
+                try:
+                    await self._retry(run)
+                except (StateConflict, FunctionNotReady, InvalidEvent) as error:
+                    skipped.append(_describe_problem(run, error.message))
+        self.report["skipped"] += skipped
+        return page.after or None
+
+    def _select_runs(self, runs: Sequence[Run]) -> Sequence[Run]:
+        """Return the failed runs, and the invocations whose retry has no result, so that they are named."""
+        return self.service.data_access(self.request).runs(
+            [
+                run
+                for run in reversed(runs)
+                if (run.state == FAILED or (run.state == RESENT and run.kind == CALL and run.has_event))
+                and milliseconds(run.history[-1].at) <= self.until_ms
+                and run.id not in self.with_letter
+            ]
+        )
+
+    async def _retry(self, run: Run) -> None:
+        reply = await retry_run(self.service, self.request, run, replace(self.request.state.context, log={}))
+        self.report["runs"] += 1
+        if reply["status"] == "failed":
+            error = reply["result"].get("error")
+            message = error.get("message", "") if isinstance(error, dict) else ""
+            self.report["failures"].append(_describe_problem(run, f"failed again: {message}"))
+
+
+def _describe_problem(run: Run, message: str) -> RetryProblemJson:
+    return {"run_id": run.id, "event_id": run.entry.event.id, "message": message}

@@ -4,8 +4,6 @@ import datetime
 import json
 import re
 
-import pytest
-
 from kn_lambda.api.client import Service
 from kn_lambda.errors import Exit
 from kn_lambda.terminal.output import Output
@@ -21,27 +19,6 @@ def run(number, **more):
     fields = PRICES | {"id": str(number) * 16, "state": "failed", "kind": "call", "revision": 2, "more": 0}
     fields |= {"attempts": 1, "ended_at": AT.format(number), "error": {"message": "no vat", "frames": []}}
     return fields | {"event": {"source": "shop", "subject": f"order {number}" if number > 1 else None}} | more
-
-
-@pytest.fixture
-def repeated(server):
-    """Serves three failed invocations on two pages. Returns a function that lists the retried ones."""
-    first = page("runs", [run(5), run(4, state="succeeded"), run(3, kind="job")], "2")
-    failed = {"error": {"code": "RUNTIME_ERROR", "message": "no vat"}}
-    results = {
-        "1": json_response(run_id="1" * 16, status="succeeded", result={}),
-        "2": json_response(409, {"retry-after": "0"}, error="its event is not kept"),
-        "5": json_response(run_id="5" * 16, status="failed", result=failed),
-    }
-
-    def handle(request):
-        if request.method == "POST":
-            return results[request.target.split("/")[2][0]]
-        assert request.target == containing("/runs?…third_party_id=shop&parser_id=prices")
-        return page("runs", [run(2), run(1)]) if "continue=2" in request.target else first
-
-    server.handler = handle
-    return lambda: "".join(request.target.split("/")[2][0] for request in server.asked("POST"))
 
 
 def test_runs_ls_columns(cli):
@@ -91,39 +68,40 @@ def test_job_without_pod_shows_reason(fields, told):
     assert "\n".join(format_run(job, Output())) == Like(f"shop/prices, revision 2: {told}")
 
 
-OUTCOMES = """11111111  invocation at 00:00:01: succeeded
-22222222  order 2: not retried: its event is not kept
-55555555  order 5: failed again: RUNTIME_ERROR: no vat
-"""
+def retried(token=None, **fields):
+    report = {"dead_letters": 0, "runs": 0, "failures": [], "skipped": [], "stopped": None}
+    return json_response(**report | {"complete": not token, "continue": token} | fields)
+
+
+COUNTED = retried("t0", dead_letters=60, runs=1, complete=True)
+BOTH = "60 dead letters and 1 failed run of shop/prices"
+PARTS = [retried("t1", dead_letters=50), retried(dead_letters=10, runs=1)]
+LOST = {"run_id": "2" * 16, "event_id": "order-2", "message": "its event is not stored"}
 
 
 @cases(
-    (
-        "prices --yes",
-        None,
-        Exit.FAILED,
-        f"{OUTCOMES}…1 of 3 failed invocations of shop/prices retried successfully",
-        "125",
-    ),
-    ("prices --yes -o json", None, Exit.FAILED, '"succeeded"…}\n{…"refused"…}\n{…"failed"', "125"),
-    ("--yes", None, Exit.FAILED, "1 of 3 failed invocations of shop/prices retried successfully", "125"),
-    ("prices --dry-run", None, Exit.DONE, "3 failed invocations of shop/prices would be retried", ""),
+    ("prices --yes", None, PARTS, Exit.DONE, f"{BOTH} retried\n"),
+    ("--yes -o json", None, PARTS, Exit.DONE, '"dead_letters": 60'),
+    ("prices --dry-run", None, [], Exit.DONE, f"{BOTH} would be retried"),
+    ("prices", None, [], Exit.USAGE_ERROR, f"retry {BOTH}: cannot ask for confirmation"),
+    ("prices", "n", [], Exit.USAGE_ERROR, f"retry {BOTH}? [y/N]"),
     (
         "prices",
-        None,
-        Exit.USAGE_ERROR,
-        "retry 3 failed invocations of shop/prices: cannot ask for confirmation",
-        "",
+        "y",
+        [retried(skipped=[LOST])],
+        Exit.FAILED,
+        "22222222  event order-2: not retried: its event",
     ),
-    ("prices", "n", Exit.USAGE_ERROR, "retry 3 failed invocations of shop/prices? [y/N]", ""),
-    ("prices", "y", Exit.FAILED, "retry 3 failed invocations of shop/prices? [y/N]", "125"),
+    ("prices", "y", [retried("t1", stopped="no room")], Exit.FAILED, "stopped early: no room"),
 )
-def test_retry_all_confirms_and_starts_with_oldest(
-    words, typed, status, reported, sent, repeated, cli, monkeypatch
-):
+def test_retry_all_confirms_and_continues(words, typed, parts, status, reported, cli, server, monkeypatch):
     monkeypatch.chdir(write_files("other" if "prices" in words else "prices", handlers("parser.py")))
-    result = cli(f"runs retry --all {words}", typed=typed)
-    assert (result.status, result.out + result.err, repeated()) == (status, containing(reported), sent)
+    result = cli(f"runs retry --all {words}", COUNTED, *parts, typed=typed)
+    assert (result.status, result.out + result.err) == (status, containing(reported))
+    queries = ["dry_run=true", "continue=t0", "continue=t1"][: 1 + len(parts)]
+    assert [sent.target for sent in server.seen] == [
+        f"/functions/shop/prices/retry?{each}" for each in queries
+    ]
 
 
 STORED_AT = AT.format(0)

@@ -1,5 +1,6 @@
 """Tests durable runs over REST, the CLI and the console: steps, callbacks, retries and cancellation."""
 
+import asyncio
 import datetime
 import html
 import json
@@ -147,6 +148,37 @@ async def test_retries_failed_run_from_step(kn, caller, refunds, run):
     record = await wait_for_state(caller, again, "succeeded")
     assert record["id"] != run
     assert record["steps"][:2] == [{**step, "by": None} for step in failed["steps"][:2]]
+    first = await caller.json(f"/runs/{run}")
+    assert (first["state"], first["retried_as"], record["retry_of"]) == ("sent-again", again, run)
+    assert f"retried as run {again[:8]}" in (await kn("runs", "show", run))[1]
+    for words in ([run], [run, "--dry-run"], [again]):
+        status, _, error = await kn("runs", "retry", *words)
+        assert (status, "has succeeded" in error, "--again" in error) == (Exit.FAILED, True, True)
+    third = (await kn("runs", "retry", run, "--again", "-o", "name"))[1].strip()
+    assert (await caller.json(f"/runs/{third}"))["retry_of"] == again
+
+
+async def test_concurrent_retries_start_one_run(kn, caller, refunds, run):
+    refunds.handler.bank = ""
+    await kn("runs", "callback", run, "true")
+    await wait_for_state(caller, run, "failed")
+
+    replies = await asyncio.gather(*(caller.post(f"/runs/{run}/retry") for _ in range(4)))
+
+    assert sorted(reply.status_code for reply in replies) == [200, 409, 409, 409]
+    assert (await caller.json("/runs"))["count"] == 2
+
+
+async def test_retry_all_resumes_a_run_at_its_failed_step(kn, caller, refunds, run):
+    refunds.handler.bank = ""
+    await kn("runs", "callback", run, "true")
+    await wait_for_state(caller, run, "failed")
+    refunds.handler.bank = "paid"
+
+    assert [(await caller.post(f"/functions/{REFUNDS}/retry")).json()["runs"] for _ in range(2)] == [1, 0]
+
+    # From its start, it would wait for the callback again.
+    await wait_for_state(caller, (await caller.json(f"/runs/{run}"))["retried_as"], "succeeded")
 
 
 async def test_cli_fails_callback_and_cancels_run(kn, caller, run):

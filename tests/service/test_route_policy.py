@@ -76,6 +76,7 @@ REQUIRED_PERMISSIONS = {
         PUT /tenants/{tenant}
         POST /functions/{third_party_id}/{parser_id}/drift
         POST /functions/{third_party_id}/{parser_id}/restore
+        POST /functions/{third_party_id}/{parser_id}/retry
         POST /functions/{third_party_id}/{parser_id}/waiting-runs/check
         POST /functions/{third_party_id}/{parser_id}/waiting-runs/move
         POST /builds/{build_id}/cancel

@@ -245,7 +245,7 @@ def test_retry_uses_current_limits(world):
         world.round()
     world.run_until(**PERMANENT_FAILURE)
     world.state, failed = factories.with_spec(world.state, jobs=JobLimits(memory="3Gi")), world.run
-    world.runs.retry(failed, "ada")
+    assert [world.runs.retry(failed, name) for name in ("ada", "ben")] == [True, False]
     world.round()
     assert (failed.state, world.run.state) == ("failed", "running")
     assert world.containers(SECOND)[0]["resources"]["limits"]["memory"] == "3Gi"

@@ -1,0 +1,132 @@
+"""Tests that failures are retried, all of them and once."""
+
+import asyncio
+import datetime
+import json
+import threading
+from dataclasses import replace
+
+import pytest
+
+from automation.errors import DependencyUnavailable
+from automation.runs.record import RESENT, SUCCEEDED
+from components.manifests.function import START_EVENT
+from service.rest import retries
+from tests.automation.tables import cases
+from tests.service.clients import error_text
+from tests.service.rest.test_runs import call, fail
+from tests.service.shop_harness import orders, set_function_response
+from tests.waiting import eventually_async
+
+ALL = "/functions/tp1/p1/retry"
+
+
+@pytest.fixture
+async def world(make, program):
+    await (world := make(dead_letters_url=program.url, holder="name=ann rights=deploy")).deploy()
+    return world
+
+
+@pytest.fixture
+async def run(client, world):
+    """A failed synchronous invocation of a function that now works."""
+    await call(client, world, 422, error={"code": "RUNTIME_ERROR", "message": "no"})
+    set_function_response(world, 200, result={"body": 7})
+    page = await eventually_async(lambda: client.json("/runs"), until=lambda page: page["runs"])
+    return world.parts.runs.find(page["runs"][0]["id"])
+
+
+def store_letter(program, event_id, name="p1", **fields):
+    original = json.dumps({"id": event_id, "source": "network.notifi.acme"})
+    start = {"type": START_EVENT, "source": "network.notifi.tp1", "subject": name, "invocation": original}
+    program.store_dead_letter(f"{name}-{event_id}", code="422", **start | fields)
+
+
+async def test_retry_that_runs_or_has_succeeded_is_not_repeated(client, world, run):
+    path, gate, invoke = f"/runs/{run.id}/retry", threading.Event(), world.functions.call
+    world.functions.call = lambda *arguments: gate.wait(30) and invoke(*arguments)
+    requests = [asyncio.create_task(client.post(path)) for _ in range(3)]
+    await eventually_async(lambda: asyncio.sleep(0, sum(request.done() for request in requests) == 2))
+    assert (await client.json(f"/runs/{run.id}"))["state"] == RESENT
+    gate.set()
+
+    assert sorted(reply.status_code for reply in await asyncio.gather(*requests)) == [200, 409, 409]
+    assert "has succeeded" in error_text(await client.post(path), 409)
+    assert len(orders(world)) == 2
+    assert (await client.post(f"{path}?again=true")).json()["status"] == "succeeded"
+    assert len(orders(world)) == 3
+
+
+async def test_retry_of_a_dead_replica_is_repeated_only_on_request(client, world, run):
+    entry = replace(run.entry, kind=RESENT, at=run.ended_at + datetime.timedelta(microseconds=1))
+    later = replace(entry, at=entry.at + datetime.timedelta(seconds=1))
+    assert [world.parts.runs.claim_retry(run, each) for each in (entry, later)] == [True, False]
+
+    assert "has no result yet" in error_text(await client.post(f"/runs/{run.id}/retry"), 409)
+    report = (await client.post(ALL)).json()
+
+    assert (report["runs"], [each["run_id"] for each in report["skipped"]]) == (0, [run.id])
+    assert (await client.post(f"/runs/{run.id}/retry?again=true")).json()["status"] == "succeeded"
+
+
+async def test_retry_that_does_not_reach_the_function_can_be_repeated(client, world, run):
+    def unreachable(*arguments):
+        raise DependencyUnavailable("the function was not reached")
+
+    invoke, world.functions.call = world.functions.call, unreachable
+    report = (await client.post(ALL)).json()
+    world.functions.call = invoke
+
+    assert (report["runs"], report["stopped"]) == (0, "the function was not reached")
+    assert (await client.post(ALL, params={"continue": report["continue"]})).json()["runs"] == 1
+
+
+async def test_replays_all_dead_letters_and_retries_the_other_runs(client, world, program, run):
+    for number in range(70):
+        store_letter(program, f"e-{number}")
+    store_letter(program, "poison", replaycount="99")
+    store_letter(program, "e-1", name="p2")
+    program.store_dead_letter("command", type="io.knative.lambda.command.service.delete", subject="tp1/p1")
+    sampled, lost = fail(world, "e-1"), fail(world, "lost")
+
+    counted = (await client.post(f"{ALL}?dry_run=true")).json()
+    assert (counted["dead_letters"], counted["runs"], program.sent) == (71, 1, [])
+    store_letter(program, "late", at="2999-01-01T00:00:00+00:00")
+    first, second = [(await client.post(ALL, params={"continue": counted["continue"]})).json() for _ in "12"]
+
+    assert first == counted | {"continue": None}
+    assert [f"/runs/{each['run_id']}" for each in first["skipped"]] == [lost]
+    assert (second["dead_letters"], second["runs"], len(orders(world))) == (0, 0, 2)
+    assert len({event["id"] for event in program.sent}) == len(program.sent) == 71
+    assert (await client.json(sampled))["state"] == RESENT
+
+
+async def test_dead_letter_of_a_run_that_has_succeeded_is_not_replayed(client, world, program):
+    failed = world.parts.runs.find(fail(world, "e-1").removeprefix("/runs/")).entry
+    world.parts.runs.add([replace(failed, kind=SUCCEEDED, at=failed.at + datetime.timedelta(seconds=1))])
+    store_letter(program, "e-1")
+
+    report = (await client.post(ALL)).json()
+
+    assert ([each["event_id"] for each in report["skipped"]], program.sent) == (["e-1"], [])
+
+
+async def test_request_that_runs_out_of_time_says_how_to_continue(client, program, monkeypatch):
+    store_letter(program, "e-1")
+    with monkeypatch.context() as patched:
+        patched.setattr(retries, "RETRY_SECONDS", 0)  # real time: the dead-letter service is a server
+        report = (await client.post(ALL)).json()
+
+    assert (report["dead_letters"], report["complete"], report["stopped"]) == (0, False, None)
+    assert (await client.post(ALL, params={"continue": report["continue"]})).json()["dead_letters"] == 1
+
+
+@cases(
+    (f"{ALL}?continue=1", {}, 400),
+    (f"{ALL}?dryRun=true", {}, 400),
+    (ALL, {"dry_run": True}, 400),
+    ("/functions/tp1/other/retry", {}, 404),
+)
+async def test_rejects_a_mistaken_request(path, body, status, client, program):
+    store_letter(program, "e-1")
+    assert ((await client.post(path, json=body)).status_code, program.sent) == (status, [])
