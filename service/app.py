@@ -363,6 +363,7 @@ def _create_user_endpoints(
 
     console = console_pages.Console(
         **vars(service),
+        objects=deps.objects,
         run_api=run_api,
         plan_api=plan_api,
         tenant_list=tenant_list,

@@ -310,6 +310,7 @@ CONTROL_PLANE_ROUTES: Final = (
         "GET /console/plans",
         "GET /console/plans/{plan_id}",
         "GET /console/releases",
+        "GET /console/result",
         "GET /console/runs",
         "GET /console/runs/{run_id}",
         "GET /console/runs/{run_id}/way",

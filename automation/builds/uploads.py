@@ -74,8 +74,11 @@ class CodeArchive:
 
         return await self._readers.run(store, requester())
 
-    async def open_revision(self, function: FunctionId, number: int) -> IO[bytes]:
-        """Return a revision's code as a gzip tar, which the caller closes. Raises RevisionNotFound."""
+    async def open_revision(self, function: FunctionId, number: int | None) -> IO[bytes]:
+        """Return a revision's code as a gzip tar, which the caller closes. Raises RevisionNotFound.
+
+        None stands for the last build, which may have failed.
+        """
         return await self._readers.run(
             lambda: self._open_revision(self._find_state(function), number), requester()
         )
@@ -84,19 +87,18 @@ class CodeArchive:
         """Stop all transfers. The store stays open."""
         self._readers.close()
 
-    def _open_revision(self, state: FunctionState, number: int) -> IO[bytes]:
-        deployment = state.find_deployment(number)
-        if deployment is None:
-            raise RevisionNotFound(f"{state.function} has no revision {number} in its history")
-        if not deployment.content_hash:
+    def _open_revision(self, state: FunctionState, number: int | None) -> IO[bytes]:
+        source = state.build if number is None else state.find_deployment(number)
+        name = "last build" if number is None else f"revision {number}"
+        if source is None:
+            raise RevisionNotFound(f"{state.function} has no {name} in its history")
+        if not source.content_hash:
             raise RevisionNotFound(
-                f"revision {number} of {state.function} runs a prebuilt image, so it has no stored code"
+                f"{name} of {state.function} runs a prebuilt image, so it has no stored code"
             )
         try:
-            code = read_code(self._store, self._settings, state.function, deployment.content_hash)
+            code = read_code(self._store, self._settings, state.function, source.content_hash)
         except SourceNotFound as error:
-            raise RevisionNotFound(
-                f"the code of revision {number} of {state.function} is no longer stored"
-            ) from error
+            raise RevisionNotFound(f"the code of {name} of {state.function} is no longer stored") from error
         with spool_to_file(code) as context:
-            return build_context.source_archive(context, deployment.handler)
+            return build_context.source_archive(context, source.handler)

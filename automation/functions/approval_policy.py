@@ -220,6 +220,8 @@ def update_pending_approval(
     An event that is at least as new supersedes it. It is outdated while the function differs from the one in
     its plan.
     """
+    if (awaited := before.pending_approval) and decided != before and _has_taken_effect(awaited, decided):
+        decided = _record_plan_id(decided, awaited)
     pending, desired_at = decided.pending_approval, decided.desired_at
     if pending is None or decided == before:
         return decided
@@ -233,6 +235,17 @@ def update_pending_approval(
         return _close_approval(decided, pending, ApprovalOutcome(status=SUPERSEDED, reason=reason), now, now)
     outdated = basis_digest(decided) != pending.base_version
     return replace(decided, pending_approval=replace(pending, outdated=outdated))
+
+
+def _record_plan_id(state: FunctionState, applied: PendingApproval) -> FunctionState:
+    """Return the state in which an applied event names its plan, as a rejected one does."""
+    handled = (
+        replace(event, fields={**event.fields, "plan_id": applied.plan_id})
+        if (event.source, event.id) == (applied.source, applied.id)
+        else event
+        for event in state.handled
+    )
+    return replace(state, handled=tuple(handled))
 
 
 def with_approval(decided: FunctionState, approved: str) -> FunctionState:

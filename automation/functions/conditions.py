@@ -43,6 +43,7 @@ class Reason(enum.StrEnum):
     BUILD_FAILED = "BuildFailed"
     GIVEN_UP = "RevisionGivenUp"
     APPROVAL = "ApprovalNeeded"
+    NOT_DEPLOYED = "NotDeployed"
     TRIED = "TrialNotPassed"
     QUESTION = "AnswerNeeded"
     CANARY = "PromotionNeeded"

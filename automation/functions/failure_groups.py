@@ -1,11 +1,13 @@
 """Groups failed invocations by error. The input is runs as the REST API returns them."""
 
 import datetime
+import re
 from collections import Counter
 from collections.abc import Container, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from automation.api_types.functions import FunctionJson
 from automation.api_types.runs import FrameJson, RunJson
 from automation.api_types.status import SourceLineJson
 
@@ -14,6 +16,7 @@ FILTER_FAILED: Final = "FILTER_FAILED"
 LOOP_STOPPED: Final = "LOOP_STOPPED"
 """The error code of an event that was not delivered, because the function recurs too often in its chain."""
 _DAY: Final = datetime.timedelta(days=1)
+_WORD: Final = re.compile(r"[\w-]+")
 
 
 @dataclass(frozen=True)
@@ -33,11 +36,6 @@ class FailureGroup:
         """The newest run with the most frequent message."""
         counts = Counter(map(message_of, self.runs))
         return max(self.runs, key=lambda run: counts[message_of(run)])
-
-    @property
-    def kind(self) -> tuple[str, str]:
-        """The key by which errors are grouped."""
-        return _group_key(self.last)
 
     @property
     def message(self) -> str:
@@ -87,12 +85,25 @@ class FailureGroup:
 
 
 def group_failures(runs: Iterable[RunJson], states: Container[str] = ("failed",)) -> list[FailureGroup]:
-    """Group the runs that are in these states by error. Runs and groups are ordered newest first."""
-    groups: dict[tuple[str, str], list[RunJson]] = {}
-    for run in runs:
-        if run["state"] in states:
-            groups.setdefault(_group_key(run), []).append(run)
+    """Group the runs that are in these states by error. Runs and groups are ordered newest first.
+
+    Revisions share a group only if they have a message in common, because a line can have other code in each.
+    """
+    selected = [run for run in runs if run["state"] in states]
+    messages: dict[tuple[tuple[str, str], int | None], set[str]] = {}
+    for run in selected:
+        messages.setdefault((_group_key(run), run["revision"]), set()).add(mask_ids(message_of(run)))
+    groups: dict[tuple[tuple[str, str], int | None], list[RunJson]] = {}
+    for run in selected:
+        own = _group_key(run), run["revision"]
+        related = (other for other in groups if other[0] == own[0] and messages[other] & messages[own])
+        groups.setdefault(next(related, own), []).append(run)
     return [FailureGroup(group) for group in groups.values()]
+
+
+def mask_ids(message: str) -> str:
+    """Return a message without the words that contain digits, which vary with the data."""
+    return _WORD.sub(lambda word: "#" if any(map(str.isdigit, word[0])) else word[0], message)
 
 
 def _group_key(run: RunJson) -> tuple[str, str]:
@@ -105,6 +116,14 @@ def was_rejected(run: RunJson) -> bool:
     """Return whether an invocation never reached the handler, because its input was invalid."""
     error = run["error"]
     return error.get("code") == "VALIDATION_ERROR" and not error.get("frames")
+
+
+def is_inherited(run: RunJson, description: FunctionJson) -> bool:
+    """Return whether a run belongs to a deleted function that had the same name."""
+    if not description["revisions"]:
+        return description["phase"] != "deleted"
+    oldest, parse = description["revisions"][-1], datetime.datetime.fromisoformat
+    return oldest["revision"] == 1 and parse(run["ended_at"]) < parse(oldest["deployed_at"])
 
 
 def may_recur(run: RunJson, serving: Container[int | None], now: datetime.datetime) -> bool:

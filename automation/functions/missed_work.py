@@ -93,9 +93,9 @@ def _owner_of(name: str) -> str:
 
 
 def _build_view_remedy(name: str) -> Remedy:
-    return Remedy(
-        label="View dead letters", command=f"dlq ls --tenant {_select_stage(name)}", page="dead-letters"
-    )
+    tenant_id, _, function = name.partition("/")
+    page = f"dead-letters?third_party_id={tenant_id}&parser_id={function}" if function else "dead-letters"
+    return Remedy(label="View dead letters", command=f"dlq ls --tenant {_select_stage(name)}", page=page)
 
 
 def _select_stage(name: str) -> str:

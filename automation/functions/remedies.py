@@ -83,6 +83,11 @@ def edit_code_remedy(description: FunctionJson) -> Remedy:
     return Remedy(label="Edit the code", page=f"functions/{function_name(description)}/code")
 
 
+def opens_editor(page: str) -> bool:
+    """Return whether a remedy's page edits code, which needs the deploy permission."""
+    return page.startswith("new?") or page.split("/")[3:] == ["code"]
+
+
 def revision_entry(description: FunctionJson, number: int | None) -> RevisionJson | None:
     """Return a revision's entry in the description, or None."""
     return next((entry for entry in description["revisions"] if entry["revision"] == number), None)

@@ -134,6 +134,7 @@ def status_of(description: FunctionJson, observed: Observed | None = None) -> St
         _failure_conditions(description, observed),
         _decision_conditions(description, observed),
         _replay_test_conditions(description),
+        _undeployed_conditions(description),
         schedule_conditions(
             function_name(description), {} if description.get("suspended") else observed.missed_schedules
         ),
@@ -338,6 +339,21 @@ def _deleted_conditions(description: FunctionJson) -> Iterator[Condition]:
         )
 
 
+def _undeployed_conditions(description: FunctionJson) -> Iterator[Condition]:
+    """Yield a condition if the first deployment was not approved, or its build was cancelled."""
+    build, last = description["build"], next(iter(description["events"]), None)
+    if description["revision"] or description["parked"] or (build and build["status"] != "cancelled"):
+        return
+    create = Remedy(label="Create the function", page=f"new?name={function_name(description)}")
+    yield Condition(
+        reason=Reason.NOT_DEPLOYED,
+        level=Level.ASKS,
+        title="The function is not deployed",
+        cause=": ".join(filter(None, (last["status"], last["reason"]))) if last else "",
+        remedies=(edit_code_remedy(description) if build else create,),
+    )
+
+
 def _deletion_condition(description: FunctionJson) -> Condition:
     """Return the outcome of a deployment whose function is gone, for example because its stage expired."""
     reasons = (event["reason"] for event in description["events"] if event["type"].endswith("service.delete"))
@@ -522,7 +538,7 @@ def _failed_invocation_conditions(description: FunctionJson, observed: Observed)
     all_groups = failure_groups.group_failures(
         observed.failed, states=("failed", "sent-again", "succeeded", "cancelled")
     )
-    occurrences = next(entry for entry in all_groups if entry.kind == most_frequent.kind)
+    occurrences = next(entry for entry in all_groups if entry.has(most_frequent.last["id"]))
     since = texts.deployed_revision(description, occurrences.began_with)
     run, frame = most_frequent.typical, failure_groups.frame_of(most_frequent.typical)
     show = f"runs show {run['id'][: texts.SHORT_RUN_ID_LENGTH]}"

@@ -3,8 +3,8 @@
 import datetime
 import json
 import re
-from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from automation.errors import DependencyUnavailable
@@ -35,6 +35,8 @@ class FunctionResponse:
     headers: Mapping[str, str]
     """Names in lower case."""
     body: bytes
+    header_lines: Sequence[tuple[str, str]] = field(default=(), compare=False)
+    """The headers as they were sent, where a name may be repeated."""
 
 
 class ResponseWithheld(Exception):

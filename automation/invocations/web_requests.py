@@ -5,7 +5,7 @@ for an event or for a request of the platform's own proxies.
 """
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 from urllib.parse import unquote
@@ -34,7 +34,8 @@ class WebRequest:
     method: str
     path: str
     """The path with its query."""
-    headers: Mapping[str, str]
+    headers: Sequence[tuple[str, str]]
+    """Names and values. A name may be repeated."""
     body: bytes = b""
 
     def __post_init__(self) -> None:
@@ -52,7 +53,7 @@ class WebRequest:
         # In any position, because clients and proxies remove dot segments.
         elif f"{OWN_PATHS}/" in unquote(self.path.partition("?")[0]):
             yield f"path: {OWN_PATHS}/ is reserved for the platform; use a path of the function"
-        for name, value in self.headers.items():
+        for name, value in self.headers:
             if not _HEADER_NAME.fullmatch(name):
                 yield f"headers: {format_value(name)} is not a header name; allowed: letters, digits and '-'"
             elif _RESERVED_HEADER.fullmatch(name):

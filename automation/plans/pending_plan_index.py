@@ -27,7 +27,7 @@ from automation.function_stacks import function_list, records
 from automation.functions import approval_policy
 from automation.functions.duplicates import SUPERSEDED
 from automation.functions.pending_approval import PendingApproval
-from automation.functions.plan_ids import REJECTED
+from automation.functions.plan_ids import EXPIRED, REJECTED
 from automation.functions.state import FunctionState
 from automation.ports import DeploymentEngine, ObjectStore
 from automation.secrets.secret_changes import SecretChangeStore
@@ -141,18 +141,19 @@ class PendingPlanIndex:
         return {entry.function.third_party_id for entry in entries if entry.plan_id == plan_id}
 
     def end_reason(self, plan_id: str) -> str:
-        """Describe why a plan was not applied, or return "" if unknown. Raises DependencyUnavailable."""
+        """Describe how a plan was decided, or return "" if unknown. Raises DependencyUnavailable."""
         function = self.function_of(plan_id)
-        for handled in reversed(records.read(self._engine, function).state.handled) if function else ():
-            if (handled.fields.get("plan_id"), handled.status) == (plan_id, SUPERSEDED):
-                return f"this change to {function} was superseded by a later one; resubmit it"
-            if (handled.fields.get("plan_id"), handled.status) == (plan_id, REJECTED):
-                reason = f": {handled.reason}" if handled.reason else ""
-                return (
-                    f"{handled.fields.get('rejected_by', 'someone')} rejected this change to "
-                    f"{function}{reason}"
-                )
-        return ""
+        events = records.read(self._engine, function).state.handled if function else ()
+        handled = next((event for event in reversed(events) if event.fields.get("plan_id") == plan_id), None)
+        if handled is None or handled.status == EXPIRED:
+            return ""
+        if handled.status == SUPERSEDED:
+            return f"this change to {function} was superseded by a later one; resubmit it"
+        if handled.status == REJECTED:
+            reason = f": {handled.reason}" if handled.reason else ""
+            by = handled.fields.get("rejected_by", "someone")
+            return f"{by} rejected this change to {function}{reason}"
+        return f"this change to {function} is already approved"
 
     def store_event(self, plan_id: str, message: bytes) -> None:
         """Store a plan's event, to be resent on approval. Raises DependencyUnavailable."""

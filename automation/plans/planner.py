@@ -200,6 +200,12 @@ class PlannedEvent:
             yield SummaryLine(
                 about="replaces", text=f"the change that is pending approval ({pending.plan_id})"
             )
+        waiting, meta = self.pending, self.request.event.meta
+        is_other = waiting and (waiting.source, waiting.id) != (meta.source, meta.id)
+        if self.gates and waiting and is_other and waiting.plan_id != self.plan_id:
+            author = f" by {waiting.by}" if waiting.by else ""
+            text = f"the change{author} that is pending approval ({waiting.plan_id})"
+            yield SummaryLine(about="replaces", text=text, attention=True)
         promotion = self.request.promotion
         if promotion and (warning := upgrades.describe_undone_upgrade(before, promotion)):
             yield SummaryLine(about="upgrade", text=warning, attention=True)

@@ -26,7 +26,7 @@ from automation.functions.backlog import LARGE_EVENTS, Backlog
 from automation.functions.conditions import Reason
 from automation.functions.deployment_status import describe_deployment
 from automation.functions.description import describe
-from automation.functions.failure_groups import was_rejected
+from automation.functions.failure_groups import is_inherited, was_rejected
 from automation.functions.missed_work import DeadLetterReport
 from automation.functions.program import replay_test_job_name
 from automation.functions.remedies import is_trigger_missing
@@ -174,7 +174,7 @@ class LiveStatus:
         )
         return await self._compute_status(
             description,
-            failures,
+            _omit_inherited(failures, description),
             awaiting_callback.get(function, ()),
             check_triggers=True,
             fresh=True,
@@ -218,15 +218,16 @@ class LiveStatus:
                 if description := await _or_default(
                     self._readers.run(partial(self._describe_without_address, name), requester()), None
                 ):
+                    own_failures = _omit_inherited(failures.get(name), description)
                     status = await self._compute_status(
                         description,
-                        failures.get(name),
+                        own_failures,
                         awaiting_callback.get(name, ()),
                         name in suspect,
                         dead_letters=dead_letters,
                         waiting=waiting,
                     )
-                    rows[name]["status"] = status.as_json()
+                    rows[name] = {**rows[name], **_failure_counts(own_failures), "status": status.as_json()}
 
         to_inspect = [
             name for name in summaries if name in failures or name in awaiting_callback or name in suspect
@@ -414,6 +415,16 @@ class LiveStatus:
             and (reason := self._job_runs.pending_reason(replay_test_job_name(state)))
         ):
             description["trial"]["waits"] = reason
+
+
+def _omit_inherited(failures: Failures | None, description: FunctionJson) -> Failures | None:
+    """Return a function's failures without those of a deleted function that had the same name."""
+    if failures is None:
+        return None
+    own = tuple(run for run in failures.runs if not is_inherited(run.as_json(), description))
+    if len(own) == len(failures.runs):
+        return failures
+    return Failures(count=sum(1 + run.more for run in own), runs=own, has_more=False)
 
 
 def _failure_counts(failures: Failures | None) -> FailureCountsJson:

@@ -11,8 +11,6 @@ from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from automation.errors import InvalidEvent
-
 _Schema = Mapping[str, Any]
 
 _ALL_TYPES: Final = frozenset({"string", "integer", "number", "boolean", "array", "object", "null"})
@@ -269,17 +267,6 @@ class Form:
             except ValueError:
                 pass
         return json.dumps(value, ensure_ascii=False, indent=2 if isinstance(value, dict | list) else None)
-
-
-def invocation_data(text: str, loads: Callable[[str], Any]) -> str:
-    """Return an invocation event's data as JSON for the payload input. Raises InvalidEvent.
-
-    `loads` is the same parser as in `Form`.
-    """
-    try:
-        return json.dumps({"payload": loads(text)})
-    except ValueError as error:
-        raise InvalidEvent(f'payload: {error}; strings must be quoted, as in "Ada"') from None
 
 
 def _json_type(value: Any) -> str:

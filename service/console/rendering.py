@@ -16,13 +16,17 @@ from automation.api_types.functions import FunctionJson, RevisionJson
 from automation.dead_letters import display as letter_texts
 from automation.events.configuration_summary import describe_secret, is_web
 from automation.functions import failure_groups, remedies, texts
+from automation.functions.conditions import Reason
+from automation.functions.status import status_of
 from automation.runs import run_texts, start_texts
 from automation.source.language_versions import find_end_of_life
 from components import naming, stages
 from service.console import diff_lines, event_flow, graphs, run_steps, times
 from service.console.command_lines import format_command
+from service.console.forms import label_problem
+from service.console.json_layout import indent_json
 from service.console.runtimes import format_runtime
-from service.console.scope import Scope
+from service.console.scope import Scope, format_url
 
 PREFIX: Final = "/console/static/"
 
@@ -147,6 +151,8 @@ _ENVIRONMENT.filters.update(
     kind=texts.short_event_type,
     command_line=format_command,
     label=stages.format_name,
+    labelled=label_problem,
+    indented=indent_json,
     term=texts.display_term,
     quoted=shlex.quote,
     tuple=tuple,
@@ -160,7 +166,10 @@ _ENVIRONMENT.filters.update(
     run_error=failure_groups.message_of,
 )
 _ENVIRONMENT.tests.update(
-    http_request=run_texts.is_http_request, retryable=run_texts.is_retryable, web=is_web
+    editing=remedies.opens_editor,
+    http_request=run_texts.is_http_request,
+    retryable=run_texts.is_retryable,
+    web=is_web,
 )
 _ENVIRONMENT.globals.update(
     answer=run_texts.describe_callback_response,
@@ -183,6 +192,8 @@ _ENVIRONMENT.globals.update(
     scope_of=Scope,
     secret_command=texts.secret_command,
     standing=texts.describe_revision_traffic,
+    suspension_of=lambda description: status_of(description).first(Reason.SUSPENDED),
     traffic=texts.traffic_percent,
+    url=format_url,
     wanted=texts.describe_pending_intent,
 )

@@ -1,5 +1,9 @@
-"""The stage that a page shows. It is part of the page's URL, so each tab and each bookmark has its own."""
+"""The stage that a page shows. It is part of the page's URL, so each tab and each bookmark has its own.
 
+Templates and handlers write plain paths. `Scope.keep` adds the stage to each link, form and redirect.
+"""
+
+import html
 import re
 import urllib.parse
 from dataclasses import dataclass
@@ -11,6 +15,12 @@ PARAMETER: Final = "third_party_id"
 """The query parameter that selects a stage, as in the API."""
 ALL: Final = "*"
 """The value of that parameter for all stages that the user can access."""
+
+_NEEDS_STAGE: Final = re.compile(r"/console(?!/(?:functions|tenants|static)/)(?:/.*)?")
+"""The paths of the pages that do not name a stage."""
+# Users' text cannot match these two, because its quotes and brackets are escaped.
+_ADDRESS: Final = re.compile(r'(href|action)="(/console[^"]*)"')
+_SEARCH_FORM: Final = re.compile(r'<form(?![^>]* method="post")[^>]*>')
 
 
 @dataclass(frozen=True)
@@ -52,12 +62,29 @@ class Scope:
     @property
     def home(self) -> str:
         """The URL of its start page. Without a parameter, that page would choose a stage."""
-        return self.url("/console") if self else f"/console?{PARAMETER}={ALL}"
+        return self.url("/console")
 
     def url(self, path: str, **parameters: str) -> str:
-        """Return the URL of a page in this scope. Empty parameters are omitted."""
-        query = {name: text for name, text in {PARAMETER: self.tenant_id, **parameters}.items() if text}
-        return f"{path}?{urllib.parse.urlencode(query)}" if query else path
+        """Return the URL of a page in this scope, from whichever scope. Empty parameters are omitted."""
+        return format_url(path, **{PARAMETER: self.tenant_id or ALL}, **parameters)
+
+    def keep(self, address: str) -> str:
+        """Return a URL of the console in this scope, unless it names a scope itself."""
+        parts = urllib.parse.urlsplit(address)
+        if not (self and _NEEDS_STAGE.fullmatch(parts.path)) or PARAMETER in urllib.parse.parse_qs(
+            parts.query
+        ):
+            return address
+        return parts._replace(query=f"{PARAMETER}={self.tenant_id}&{parts.query}".rstrip("&")).geturl()
+
+    def keep_in_page(self, page: str) -> str:
+        """Return a page whose links and forms stay in this scope."""
+        page = _ADDRESS.sub(
+            lambda link: f'{link[1]}="{html.escape(self.keep(html.unescape(link[2])))}"', page
+        )
+        # Browsers replace the query of a form that is submitted with GET.
+        field = f'<input type="hidden" name="{PARAMETER}" value="{html.escape(self.tenant_id or ALL)}">'
+        return _SEARCH_FORM.sub(lambda form: form[0] + field, page)
 
     def includes(self, tenant_id: str) -> bool:
         """Return whether a page in this scope shows the objects of a stage. It checks no permission."""
@@ -66,3 +93,9 @@ class Scope:
     def as_filter(self, credential_scope: str) -> str:
         """Return the tenant filter for a list of runs or plans. See `stages.includes`."""
         return stages.exact_scope(self.tenant_id) if self else credential_scope
+
+
+def format_url(path: str, **parameters: str) -> str:
+    """Return a URL with the parameters that are not empty."""
+    query = urllib.parse.urlencode({name: text for name, text in parameters.items() if text})
+    return f"{path}?{query}" if query else path

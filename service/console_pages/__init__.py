@@ -22,12 +22,15 @@ from service.console_pages import (
     function,
     function_list,
     function_settings,
+    new_function,
     plans,
     platform,
+    retries,
     runs,
     secrets,
     sign_in,
     stage_list,
+    submissions,
     tenants,
     trace,
     user_token,
@@ -46,13 +49,25 @@ _COUNT_TIMEOUT_SECONDS: Final = 0.5
 def endpoints(console: Console, sessions: Sessions, rate: FairRate) -> list[Endpoint]:
     """Return the console's endpoints. Errors are rendered as pages."""
     modules = (
-        *(change, code, dead_letters, events, function, function_list, function_settings),
-        *(plans, platform, runs, secrets, stage_list, tenants, trace, user_token, web_request),
+        *(change, code, dead_letters, events, function, function_list, function_settings, new_function),
+        *(
+            plans,
+            platform,
+            retries,
+            runs,
+            secrets,
+            stage_list,
+            submissions,
+            tenants,
+            trace,
+            user_token,
+            web_request,
+        ),
     )
     pending_plans = SharedQuery(partial(_list_pending_plans, console))
     all_endpoints = [
         *(
-            _with_navigation(pending_plans, endpoint)
+            _with_navigation(console, pending_plans, endpoint)
             for module in modules
             for endpoint in module.endpoints(console)
         ),
@@ -63,10 +78,12 @@ def endpoints(console: Console, sessions: Sessions, rate: FairRate) -> list[Endp
     return [replace(endpoint, render_error=partial(error_page, console)) for endpoint in all_endpoints]
 
 
-def _with_navigation(pending_plans: SharedQuery[Sequence[str]], endpoint: Endpoint) -> Endpoint:
+def _with_navigation(
+    console: Console, pending_plans: SharedQuery[Sequence[str]], endpoint: Endpoint
+) -> Endpoint:
     """Wrap an endpoint to find what the navigation of each page shows: the stage and the pending plans.
 
-    An automatic refresh omits the navigation, and needs no plans.
+    An automatic refresh omits the navigation, and needs no plans. Redirects stay in the stage.
     """
 
     async def handle(request: Request) -> Response:
@@ -75,7 +92,13 @@ def _with_navigation(pending_plans: SharedQuery[Sequence[str]], endpoint: Endpoi
             with contextlib.suppress(TimeoutError):
                 tenant_ids = pending_plans.get(request.state.holder.tenant)
                 request.state.pending_plans = await asyncio.wait_for(tenant_ids, _COUNT_TIMEOUT_SECONDS)
-        return await endpoint.handle(request)
+        if request.method == "POST":
+            response = await submissions.submit_once(console, request, endpoint.handle)
+        else:
+            response = await endpoint.handle(request)
+        if "location" in response.headers:
+            response.headers["location"] = request.state.scope.keep(response.headers["location"])
+        return response
 
     return replace(endpoint, handle=handle)
 

@@ -15,10 +15,11 @@ from starlette.responses import Response
 
 from automation.errors import InvalidEvent, PlanOutdated
 from automation.events.field_readers import format_value
-from automation.events.json_text import to_json_text
+from automation.events.function_ids import TENANT_ATTRIBUTE
+from automation.events.json_text import encode
 from automation.events.types import TYPES
 from service.console_pages.responses import Console, redirect_to
-from service.console_pages.scopes import scope_of
+from service.console_pages.scopes import enter_stage
 from service.events.event_handler import EventResponse
 from service.http import strict_json
 from service.http.cloudevents import STRUCTURED_HEADERS
@@ -61,7 +62,7 @@ async def confirm_plan(
 def event_from_form(fields: Mapping[str, str]) -> dict[str, Any]:
     """Build an event from a form with `type`, `subject` and JSON `data`. Raises InvalidEvent."""
     try:
-        data = strict_json.loads(fields.get("data", "{}"))
+        data = strict_json.loads(fields.get("data", "").strip() or "{}")
     except strict_json.InvalidJson as error:
         raise InvalidEvent(f"data: {error}") from None
     return {
@@ -92,11 +93,11 @@ async def plan_page(
     if event["type"] not in TYPES:
         raise InvalidEvent(f"type: unknown event type {format_value(event['type'])}")
     plan = await send_for_reply(console, request, {**event, "dryrun": True})
-    scope = scope_of(request, event.get("subject", ""))
+    if plan.get("third_party_id"):  # The data can name the function in place of the subject.
+        enter_stage(request, plan["third_party_id"], "subject")
     return console.page(
         request,
         "change",
-        scope=scope,
         event=event,
         plan=plan,
         edited=edited,
@@ -121,8 +122,10 @@ def reply_data(response: EventResponse) -> dict[str, Any]:
 
 async def send_event(console: Console, request: Request, event: Mapping[str, Any]) -> EventResponse:
     """Send an event for the signed-in user, and return the reply. Raises PlatformError."""
+    field = TENANT_ATTRIBUTE if TENANT_ATTRIBUTE in event else "subject"
+    enter_stage(request, event.get(field, ""), field)
     now = datetime.datetime.now(datetime.UTC).isoformat()
-    message = to_json_text({**event, "time": now})
+    message = encode({**event, "time": now})
     return await console.cloud_events.handle(STRUCTURED_HEADERS, message, request.state.context)
 
 
@@ -130,9 +133,16 @@ def result_page(console: Console, request: Request, event: dict[str, Any], reply
     """Redirect to the plan, build or function that shows the result, or else show the reply."""
     if reply.get("status") == "parked":
         return redirect_to(f"/console/plans/{reply['plan_id']}")
+    # The fragment tells the browser to discard its draft of this function's code.
+    name = urllib.parse.quote(event.get("subject", ""))
+    fragment = f"#deployed={name}" if _has_source(event) else ""
     if reply.get("status") in ("started", "queued"):
-        return redirect_to(f"/console/builds/{urllib.parse.quote(reply['build_id'])}")
-    if reply.get("status") in _SHOWN_ON_PAGE and event.get("subject"):
-        return redirect_to(f"/console/functions/{urllib.parse.quote(event['subject'])}")
-    scope = scope_of(request, event.get("subject", ""))
-    return console.page(request, "change_answer", scope=scope, event=event, answer=reply)
+        return redirect_to(f"/console/builds/{urllib.parse.quote(reply['build_id'])}{fragment}")
+    if reply.get("status") in _SHOWN_ON_PAGE and name:
+        return redirect_to(f"/console/functions/{name}{fragment}")
+    return console.page(request, "change_answer", event=event, answer=reply)
+
+
+def _has_source(event: Mapping[str, Any]) -> bool:
+    spec = event["data"].get("spec") if isinstance(event["data"], dict) else None
+    return isinstance(spec, dict) and "source" in spec

@@ -1,10 +1,9 @@
-"""The code editor, with diffs between revisions, and the form for a new function.
+"""The code editor, with diffs between revisions.
 
 It converts a revision's archive to editable text files, and back.
 """
 
 import asyncio
-import contextlib
 import hashlib
 import os.path
 import tarfile
@@ -15,22 +14,21 @@ from typing import IO, Any, Final, Self
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.api_types.functions import FunctionJson, RevisionJson
+from automation.api_types.functions import FunctionJson
 from automation.errors import InvalidEvent, PlatformError
-from automation.events.function_ids import NAME, is_function_id
 from automation.events.model import FunctionId
 from automation.events.types import TYPE_PREFIX
-from automation.function_stacks.function_list import Query
+from automation.functions.remedies import revision_entry
 from automation.plans.line_diffs import LineDiffs
 from automation.source import build_context
 from automation.source.build_context import File
 from automation.source.code import CHUNK_BYTES
+from automation.source.limits import path_problems
 from automation.source.monorepos import FOLDER_FILE
 from components.manifests.function import WEB
 from kn_common import textfiles
-from service.auth.tenant_scope import select_tenant
-from service.console.starter_code import LANGUAGES, TEMPLATES, Starter, load_starter
-from service.console_pages.change import event_from_form, plan_page, result_page, send_for_reply
+from service.console.scope import Scope
+from service.console_pages.change import event_from_form, plan_page
 from service.console_pages.responses import Console, redirect_to
 from service.http.errors import NotFound
 from service.rest.functions import require_function
@@ -40,6 +38,9 @@ from service.routes.routing import Endpoint
 PATH: Final = "/console/functions/{third_party_id}/{parser_id}/code"
 MAX_EDITABLE_BYTES: Final = 256 * 1024
 """Limit for all editable files together, because one form submits them all."""
+
+LAST_BUILD: Final = "build"
+"""Selects the code of the last build, in place of a revision's number."""
 
 _EXECUTABLE: Final = 0o111
 _FILE_FIELD_PREFIX: Final = "file:"
@@ -125,115 +126,81 @@ def _read_chunks(files: tarfile.TarFile, member: tarfile.TarInfo) -> Iterable[by
 def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoints."""
 
-    async def load_files(function: FunctionId, revision: int) -> ArchiveFiles:
-        with await console.code.open_revision(function, revision) as archive:
+    async def open_code(function: FunctionId, source: str) -> IO[bytes]:
+        if not (source == LAST_BUILD or source.isdecimal()):
+            raise InvalidEvent("revision: must be a revision number")
+        return await console.code.open_revision(function, None if source == LAST_BUILD else int(source))
+
+    async def load_files(function: FunctionId, source: str) -> ArchiveFiles:
+        with await open_code(function, source) as archive:
             return await asyncio.to_thread(ArchiveFiles.from_archive, archive)
 
     async def show(request: Request) -> Response:
         function = function_from_path(request)
         description = await require_function(function, console.live_status.describe)
-        revision_text = request.query_params.get("revision") or str(_latest_revision(description)["revision"])
-        if not revision_text.isdecimal():
-            raise InvalidEvent("revision: must be a revision number")
-        files = await load_files(function, int(revision_text))
-        running_files = (
-            files
-            if int(revision_text) == description["revision"]
-            else await load_files(function, _latest_revision(description)["revision"])
-        )
-        return await editor(
-            request,
-            description,
-            files,
-            revision=int(revision_text),
-            diff=diff_files(running_files.texts, files.texts),
-        )
+        if not (description["revision"] or description["build"]):
+            return redirect_to(Scope(function.third_party_id).url("/console/new", name=str(function)))
+        default = _find_unapplied(description) or str(description["revision"])
+        return await editor(request, description, request.query_params.get("revision") or default, {})
 
     async def editor(
-        request: Request, description: FunctionJson, files: ArchiveFiles, **values: Any
+        request: Request, description: FunctionJson, source: str, edits: Mapping[str, str], **values: Any
     ) -> Response:
-        defaults: dict[str, Any] = {
-            "name": str(function_from_path(request)),
-            "base": _latest_revision(description)["revision"],
-            "outdated": False,
-            "expires_at": await console.read_expiry(request.state.scope),
-        }
-        texts = sort_files(files.texts, _latest_revision(description)["handler"])
+        function, newest = function_from_path(request), str(description["revision"])
+        files, base = await load_files(function, source), _running_hash(description)
+        running = await load_files(function, newest) if base and source != newest else files
+        texts, handler = (
+            {**files.texts, **edits},
+            next((each["handler"] for each in description["revisions"]), ""),
+        )
         return console.page(
-            request, "code", found=description, texts=texts, others=files.others, **defaults | values
+            request,
+            "code",
+            name=str(function),
+            found=description,
+            expires_at=await console.read_expiry(request.state.scope),
+            source=source,
+            unapplied=_find_unapplied(description),
+            base=base,
+            texts=sort_files(texts, handler or "handler.handler"),
+            others=files.others,
+            diff=diff_files(running.texts, texts),
+            **{"outdated": False, **values},
         )
 
     async def change(request: Request) -> Response:
-        function = function_from_path(request)
-        form = await console.form(request)
+        function, form = function_from_path(request), await console.form(request)
         description = await require_function(function, console.live_status.describe)
-        submitted = {
+        if not (description["revision"] or description["build"]):
+            raise NotFound(f"{function} has no code any more; create it again as a new function")
+        edits = {
             name.removeprefix(_FILE_FIELD_PREFIX): text
             for name, text in form.items()
             if name.startswith(_FILE_FIELD_PREFIX)
         }
-        if form.get("new"):
-            submitted[form["new"]] = form.get("text", "")
-        newest, base_hash = _latest_revision(description), _content_hash_of(description, form.get("base", ""))
-        current = await load_files(function, newest["revision"])
-        diff = diff_files(current.texts, {**current.texts, **submitted})
-        if newest["content_hash"] != base_hash:
-            draft = ArchiveFiles({**current.texts, **submitted}, current.others)
-            return await editor(
-                request, description, draft, revision=newest["revision"], diff=diff, outdated=True
-            )
-        changed = {path: text for path, text in submitted.items() if current.texts.get(path) != text}
-        with await console.code.open_revision(function, newest["revision"]) as archive:
-            packed_archive = await asyncio.to_thread(edit_archive, archive, changed)
-        event = event_from_form({"type": f"{TYPE_PREFIX}command.service.update", "subject": str(function)})
-        event["data"] = {
-            "metadata": {"namespace": function.third_party_id, "name": function.parser_id},
-            "spec": {"source": await _store_archive(console, function, *packed_archive)},
-        }
-        return await plan_page(console, request, event, edited=True)
-
-    async def show_new(request: Request) -> Response:
-        fields = dict(request.query_params)
-        if "name" not in fields:
-            tenant = request.state.scope.tenant_id or request.state.holder.tenant
-            fields["name"] = f"{tenant}/" if tenant else await _default_name_prefix(console)
-        selected = _displayed_starter(fields)
-        schedule = next((entry["schedule"] for entry in selected.spec.get("schedules", ())), "")
-        defaults = {
-            "packages": selected.packages,
-            "on": ", ".join(selected.spec.get("on", ())),
-            "schedule": schedule,
-        }
-        return _render_new_form(console, request, defaults | fields)
-
-    async def deploy(request: Request) -> Response:
-        fields = await console.form(request)
+        unapplied = _find_unapplied(description)
+        edits_unapplied = unapplied and (form.get("source") == unapplied or not description["revision"])
+        source = unapplied if edits_unapplied else str(description["revision"])
+        if form.get("base", "") != _running_hash(description):
+            return await editor(request, description, source, edits, outdated=True)
         try:
-            function = _parse_function_id(fields.get("name", ""))
-            select_tenant(request, function.third_party_id)
-            existing = await console.live_status.describe(function)
-            if existing and existing["phase"] != "deleted":
-                raise InvalidEvent(
-                    f"{function} already exists; choose another name, or edit the code on the function's page"
-                )
+            current = await load_files(function, source)
+            added = _parse_new_file(form, {*current.texts, *current.others})
+            changed = {path: text for path, text in edits.items() if current.texts.get(path) != text}
+            with await open_code(function, source) as archive:
+                packed_archive = await asyncio.to_thread(edit_archive, archive, changed | added)
             event = event_from_form(
-                {"type": f"{TYPE_PREFIX}command.function.deploy", "subject": str(function)}
+                {"type": f"{TYPE_PREFIX}command.service.update", "subject": str(function)}
             )
-            event["data"] = _deploy_data(function, fields)
-            event["data"]["spec"]["source"] = await _store_form_files(console, function, fields)
-            reply = await send_for_reply(console, request, event)
+            event["data"] = {
+                "metadata": {"namespace": function.third_party_id, "name": function.parser_id},
+                "spec": {"source": await store_archive(console, function, *packed_archive)},
+            }
+            return await plan_page(console, request, event, edited=True)
         except PlatformError as error:
-            return _render_new_form(console, request, fields, error)
-        if reply.get("status") in ("started", "queued"):
-            return redirect_to(f"/console/functions/{function}")
-        return result_page(console, request, event, reply)
+            return await editor(request, description, source, edits, error=error)
 
-    return [
-        Endpoint("GET", PATH, show),
-        Endpoint("POST", PATH, change),
-        Endpoint("GET", "/console/new", show_new),
-        Endpoint("POST", "/console/new", deploy),
-    ]
+    return [Endpoint("GET", PATH, show), Endpoint("POST", PATH, change)]
 
 
 def sort_files(texts: Mapping[str, str], handler: str) -> dict[str, str]:
@@ -250,7 +217,7 @@ def sort_files(texts: Mapping[str, str], handler: str) -> dict[str, str]:
     return {path: texts[path] for path in sorted(texts, key=rank)}
 
 
-async def _store_archive(
+async def store_archive(
     console: Console, function: FunctionId, digest: str, archive: IO[bytes]
 ) -> dict[str, Any]:
     """Store and close an archive, and return it as `spec.source`."""
@@ -260,101 +227,28 @@ async def _store_archive(
     return {"type": "s3", "s3": {"bucket": location.bucket, "key": location.key}}
 
 
-def _latest_revision(description: FunctionJson) -> RevisionJson:
-    """Return the latest revision. Raises NotFound."""
-    if not description["revisions"]:
-        raise NotFound("this function has no revision yet, so there is no code to show")
-    return description["revisions"][0]
+def _running_hash(description: FunctionJson) -> str:
+    """Return the content hash of the newest revision. A draft is outdated once that has changed."""
+    return next((revision["content_hash"] or "" for revision in description["revisions"]), "")
 
 
-def _content_hash_of(description: FunctionJson, number: str) -> str | None:
-    """Return the content hash of the edited revision, or None if it has left the history."""
-    matches = (revision for revision in description["revisions"] if str(revision["revision"]) == number)
-    return next((revision["content_hash"] for revision in matches), None)
+def _find_unapplied(description: FunctionJson) -> str:
+    """Return the code that a user would fix: LAST_BUILD, a revision that was rolled back, or ""."""
+    build, aborted = description["build"], description["given_up"]
+    if build and (build["status"] == "failed" or not description["revision"]):
+        return LAST_BUILD
+    failed = revision_entry(description, aborted["revision"]) if aborted else None
+    is_other_code = failed and failed["content_hash"] not in (None, _running_hash(description))
+    return str(failed["revision"]) if failed and is_other_code else ""
 
 
-async def _default_name_prefix(console: Console) -> str:
-    """Return the first function's tenant as a name prefix, because most users have only one."""
-    try:
-        functions = (await console.live_status.page(Query(limit=1))).functions
-    except PlatformError:
-        return ""
-    return f"{functions[0]['third_party_id']}/" if functions else ""
-
-
-def _parse_function_id(name: str) -> FunctionId:
-    tenant, slash, function = name.strip().partition("/")
-    if not slash or not is_function_id(tenant, function):
-        raise InvalidEvent(
-            f"name: must be TENANT/NAME, such as shop/prices; each part must be {NAME.allowed}"
-        )
-    return FunctionId(tenant, function)
-
-
-def _selected_starter(fields: Mapping[str, str]) -> Starter:
-    """Return the starter that is selected in a form. Raises InvalidEvent."""
-    try:
-        return load_starter(fields.get("template", "call"), fields.get("language", "python"))
-    except LookupError as error:
-        raise InvalidEvent(str(error)) from None
-
-
-def _displayed_starter(fields: Mapping[str, str]) -> Starter:
-    """Return the starter to display: the selected one, or the closest that exists."""
-    for candidate in (fields, {**fields, "language": "python"}):
-        with contextlib.suppress(InvalidEvent):
-            return _selected_starter(candidate)
-    return _selected_starter({})
-
-
-async def _store_form_files(
-    console: Console, function: FunctionId, fields: Mapping[str, str]
-) -> dict[str, Any]:
-    """Store the form's files, and return them as `spec.source`."""
-    language = _selected_starter(fields).language
-    if not fields.get("code", "").strip():
-        raise InvalidEvent(f"{language.file} is empty; it must contain the handler")
-    texts = {language.file: fields["code"], language.packages: fields.get("packages", "")}
-    files = {name: text.encode() for name, text in sorted(texts.items()) if text.strip()}
-    packed_archive = await asyncio.to_thread(
-        pack_archive, [(name, len(data), (data,)) for name, data in files.items()]
-    )
-    return await _store_archive(console, function, *packed_archive)
-
-
-def _deploy_data(function: FunctionId, fields: Mapping[str, str]) -> dict[str, Any]:
-    """Return the deployment event's data for a form, without the code. Raises InvalidEvent."""
-    spec = {
-        key: value for key, value in _selected_starter(fields).spec.items() if key not in ("on", "schedules")
-    }
-    if types := fields.get("on", "").replace(",", " ").split():
-        spec["on"] = types
-    if variables := _parse_variables(fields.get("variables", "")):
-        spec["env"] = variables
-    if schedule := fields.get("schedule", "").strip():
-        spec["schedules"] = [{"name": "regularly", "schedule": schedule}]
-    if timeout := fields.get("timeout", "").strip():
-        spec["timeoutSeconds"] = int(timeout) if timeout.isdecimal() else timeout
-    return {
-        "metadata": {"namespace": function.third_party_id, "name": function.parser_id},
-        "spec": spec,
-        **({"reason": fields["reason"]} if fields.get("reason", "").strip() else {}),
-    }
-
-
-def _parse_variables(text: str) -> dict[str, str]:
-    variables = {}
-    for line in filter(str.strip, text.splitlines()):
-        name, equals, value = line.partition("=")
-        if not equals:
-            raise InvalidEvent(f"variables: {line.strip()!r} has no '='; use one NAME=value per line")
-        variables[name.strip()] = value.strip()
-    return variables
-
-
-def _render_new_form(
-    console: Console, request: Request, fields: Mapping[str, str], error: PlatformError | None = None
-) -> Response:
-    """Render the form for a new function with the submitted values."""
-    options = {"starter": _displayed_starter(fields), "templates": TEMPLATES, "languages": LANGUAGES}
-    return console.page(request, "new_function", error, given=fields, **options)
+def _parse_new_file(form: Mapping[str, str], paths: Collection[str]) -> dict[str, str]:
+    """Return the file that a form adds, if any. Raises InvalidEvent."""
+    path, text = form.get("new", "").strip(), form.get("text", "")
+    if not path:
+        if text.strip():
+            raise InvalidEvent("new: the new file needs a path, such as helpers.py")
+        return {}
+    if problems := [f"{path} already exists; edit it above"] if path in paths else path_problems(path):
+        raise InvalidEvent(f"new: {problems[0]}")
+    return {path: text}

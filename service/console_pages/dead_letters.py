@@ -23,11 +23,12 @@ from automation.dead_letters.filters import MAX_COUNT
 from automation.dead_letters.stores import DeadLetterQueue
 from automation.dead_letters.views import CAUSES
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
+from automation.events.function_ids import NAME
 from automation.runs.record import CALL, FAILED
 from automation.runs.run_texts import with_subject
 from automation.runs.store import MAX_LIMIT, Query
 from service.auth.sessions import SCHEME
-from service.console.scope import Scope
+from service.console.scope import format_url
 from service.console_pages.responses import Console, redirect_to
 from service.http.errors import AccessDenied, NotFound
 from service.routes.routing import Endpoint
@@ -53,10 +54,10 @@ _ERRORS_BY_STATUS: Final[Mapping[int, type[PlatformError]]] = {
 """401 is omitted: both services read the same token file, so signing in again would not help."""
 
 
-def page_url(scope: Scope, queue: DeadLetterQueue, page: str = "", **query: str) -> str:
+def page_url(queue: DeadLetterQueue, page: str = "", **query: str) -> str:
     """Return the URL of a page about the dead letters of a queue."""
     parameters = query if queue is DeadLetterQueue.WAITING else {**query, "place": queue}
-    return scope.url(PATH + (f"/{page}" if page else ""), **parameters)
+    return format_url(PATH + (f"/{page}" if page else ""), **parameters)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -72,12 +73,13 @@ class FailureRow:
         """The time of the last failure, or an empty string if it is unknown."""
         return str(self.run["ended_at"] if self.run else (self.letter or {})["kept_at"] or "")
 
-    def address(self, scope: Scope) -> str:
+    @property
+    def address(self) -> str:
         """Return the URL of the row's page."""
         if self.run:
             return f"/console/runs/{self.run['id']}"
         letter = self.letter or {}
-        return page_url(scope, letter["place"], letter["id"])
+        return page_url(letter["place"], letter["id"])
 
 
 def merge_rows(runs: Iterable[RunJson], letters: Iterable[Json]) -> list[FailureRow]:
@@ -97,17 +99,19 @@ def endpoints(console: Console) -> list[Endpoint]:
     def page(
         request: Request, template: str, queue: DeadLetterQueue = DeadLetterQueue.WAITING, **values: Any
     ) -> Response:
+        wanted = _parse_search(request)
         common: dict[str, Any] = {
             "poison": queue is DeadLetterQueue.POISON,
-            "to": functools.partial(page_url, request.state.scope, queue),
-            "to_queue": functools.partial(page_url, request.state.scope),
+            "wanted": wanted,
+            "to": functools.partial(page_url, queue, **wanted),
+            "to_queue": functools.partial(page_url, **wanted),
         }
         return console.page(request, template, place="failed", **common, **values)
 
     async def failed_runs(request: Request) -> list[RunJson]:
-        query = Query(
-            third_party_id=request.state.scope.as_filter(request.state.holder.tenant), limit=MAX_LIMIT
-        )
+        scope, name = request.state.scope, _parse_search(request).get("parser_id", "")
+        tenant = scope.tenant_id if name else scope.as_filter(request.state.holder.tenant)
+        query = Query(third_party_id=tenant, parser_id=name, limit=MAX_LIMIT)
         run_page = await console.run_api.runs.list(query)
         failed = [run for run in run_page.runs if run.state == FAILED]
         return [run.as_json() for run in console.data_access(request).runs(failed)]
@@ -124,12 +128,15 @@ def endpoints(console: Console) -> list[Endpoint]:
             problem = error
         letters = [letter for queue_page in pages.values() for letter in queue_page["letters"]]
         rows = sorted(merge_rows(runs, letters), key=lambda row: row.at, reverse=True)
+        if "text" in _parse_search(request):
+            rows = [row for row in rows if row.letter]
         return page(
             request,
             "failed",
             error=problem,
             problem=problem and problem.message,
             rows=rows[:PAGE_SIZE],
+            functions=_list_functions(request, rows),
             more=len(rows) > PAGE_SIZE,
             causes=Counter((letter["place"], letter["cause"]) for letter in letters).most_common(),
             complete=all(queue_page["complete"] and not queue_page["next"] for queue_page in pages.values()),
@@ -141,7 +148,14 @@ def endpoints(console: Console) -> list[Endpoint]:
         result = await _fetch_dead_letters(console, request, queue, {"cause": cause}, after=after)
         rows = [row for row in merge_rows(await failed_runs(request), result["letters"]) if row.letter]
         return page(
-            request, "dead_letters_of_cause", queue, cause=cause, found=result, rows=rows, after=after
+            request,
+            "dead_letters_of_cause",
+            queue,
+            cause=cause,
+            found=result,
+            rows=rows,
+            after=after,
+            functions=_list_functions(request, rows),
         )
 
     async def show(request: Request) -> Response:
@@ -162,19 +176,31 @@ def endpoints(console: Console) -> list[Endpoint]:
         path = f"{PATH}/{action}"
 
         async def confirm(request: Request) -> Response:
-            """Show the number of dead letters, and ask for confirmation."""
+            """Show how many dead letters each function has, and ask for confirmation."""
             key, value = _parse_filter(request.query_params)
             queue, counted_at = _selected_queue(request.query_params), math.ceil(time.time())
-            result = await _fetch_dead_letters(console, request, queue, {key: value}, count=1)
-            count = min(result["total"], MAX_PER_ACTION[action])
-            selection = {"action": action, "key": key, "value": value, "looked": counted_at, "count": count}
-            return page(request, "dead_letters_confirmation", queue, **selection, total=result["total"])
+            result = await _fetch_dead_letters(
+                console, request, queue, {key: value}, count=MAX_PER_ACTION[action]
+            )
+            letters = result["letters"]
+            return page(
+                request,
+                "dead_letters_confirmation",
+                queue,
+                action=action,
+                key=key,
+                value=value,
+                looked=counted_at,
+                count=len(letters),
+                total=result["total"],
+                counts=sorted(Counter(map(_name_owner, letters)).items()),
+            )
 
         async def perform(request: Request) -> Response:
             fields = await console.form(request)
             key, value = _parse_filter(fields)
             queue = _selected_queue(fields)
-            selection: dict[str, object] = {"place": queue, "filter": _format_filter(request, {key: value})}
+            selection: dict[str, object] = {"place": queue, **_select(request, {key: value})}
             selection["count"] = fields.get("count", "")
             if key == "cause":
                 # Exclude dead letters that arrived after the confirmation page was shown.
@@ -198,15 +224,37 @@ async def _fetch_dead_letters(
     console: Console, request: Request, queue: DeadLetterQueue, conditions: Mapping[str, str], **query: object
 ) -> Json:
     """Return a page of a queue's dead letters, each with its `place`. Raises PlatformError."""
-    query["filter"] = _format_filter(request, conditions)
+    query |= _select(request, conditions)
     result = await _request_dlq(console, request, "GET", "/letters", place=queue, **query)
     return {**result, "letters": [{**letter, "place": queue} for letter in result["letters"]]}
 
 
-def _format_filter(request: Request, conditions: Mapping[str, str]) -> str:
-    """Return a filter of the dead-letter service. Lists and bulk actions cover only the selected stage."""
-    conditions = {**conditions, "tenant": request.state.scope.tenant_id}
-    return ",".join(f"{key}={value}" for key, value in conditions.items() if value)
+def _select(request: Request, conditions: Mapping[str, str]) -> dict[str, str]:
+    """Return the API's parameters for a list or a bulk action. Both cover the selected stage and search."""
+    scope = request.state.scope
+    stage = {"third_party_id": scope.tenant_id, "stage": scope.stage} if scope else {}
+    pairs = ",".join(f"{key}={value}" for key, value in conditions.items())
+    return {**stage, **_parse_search(request), "filter": pairs}
+
+
+def _parse_search(request: Request) -> dict[str, str]:
+    """Return the filters in a URL. Only a stage has one for functions, whose names repeat in others."""
+    values = {name: request.query_params.get(name, "").strip() for name in ("parser_id", "text")}
+    if (name := values["parser_id"]) and not (request.state.scope and NAME.accepts(name)):
+        raise InvalidEvent("parser_id: select a stage, and then one of its functions")
+    return {name: text for name, text in values.items() if text}
+
+
+def _list_functions(request: Request, rows: Iterable[FailureRow]) -> list[tuple[str, str]]:
+    """Return the choices of the function filter."""
+    names = {row.run["parser_id"] if row.run else _name_owner(row.letter or {})[1] for row in rows}
+    return [(name, name) for name in sorted({*names, _parse_search(request).get("parser_id", "")}) if name]
+
+
+def _name_owner(letter: Json) -> tuple[str, str]:
+    """Return a dead letter's tenant ID and function. Either is empty if its event names none."""
+    tenant_id, _, name = display.function_of(letter).partition("/")
+    return tenant_id or letter["third_party_id"] or "", name
 
 
 def _parse_filter(fields: Mapping[str, Any]) -> tuple[str, str]:

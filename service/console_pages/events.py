@@ -3,9 +3,9 @@
 Each platform event has a form that is generated from its schema. Its plan is shown before it is sent.
 """
 
+import contextlib
 import json
 import time
-import uuid
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
@@ -14,14 +14,18 @@ from starlette.responses import Response
 
 from automation import schemas
 from automation.errors import InvalidEvent, PlatformError
+from automation.events import untrusted_json
 from automation.events.function_ids import TENANT_ATTRIBUTE
+from automation.events.json_members import read_members
+from automation.events.json_text import JsonText, encode
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES, is_custom_type
 from automation.events.types import NOTIFI_TYPE_PREFIX, TYPE_PREFIX, TYPES
 from automation.function_stacks.function_list import MAX_LIMIT, Query
 from automation.invocations.event_routes import parse_event_types
 from automation.runs.record import run_id
-from service.console.event_form import Form, fields_of, invocation_data
+from service.console.event_form import Form, fields_of
+from service.console.json_layout import indent_json
 from service.console_pages.change import event_from_form, plan_page, reply_data, send_event, send_for_reply
 from service.console_pages.responses import Console, problems_of
 from service.console_pages.scopes import scope_of
@@ -89,7 +93,7 @@ def endpoints(console: Console) -> list[Endpoint]:
 
     def invocation_form(request: Request, fields: Mapping[str, str], **values: Any) -> Response:
         inputs = {name: fields.get(name, "") for name in ("function", "payload")}
-        scope = scope_of(request, inputs["function"])
+        scope = scope_of(request, inputs["function"]) or request.state.scope
         return console.page(request, "call", scope=scope, **{"answer": None, **inputs, **values})
 
     async def show_invocation_form(request: Request) -> Response:
@@ -97,21 +101,22 @@ def endpoints(console: Console) -> list[Endpoint]:
 
     async def invoke(request: Request) -> Response:
         fields = await console.form(request)
+        event = event_from_form({"type": f"{TYPE_PREFIX}invoke.sync", "subject": fields.get("function", "")})
         try:
-            data = invocation_data(fields.get("payload", "null"), strict_json.loads)
-            event = event_from_form(
-                {"type": f"{TYPE_PREFIX}invoke.sync", "subject": fields.get("function", ""), "data": data}
-            )
+            event["data"] = encode({"payload": _read_json(fields, "payload", "null")})
             started_at = time.perf_counter()
             response = await send_event(console, request, event)
         except PlatformError as error:
             return invocation_form(request, fields, error=error)
-        response_info = {
-            "status_code": response.status,
-            "milliseconds": 1000 * (time.perf_counter() - started_at),
-        }
         return invocation_form(
-            request, fields, answer=reply_data(response), event=event, run=_run_id(event), **response_info
+            request,
+            fields,
+            status_code=response.status,
+            milliseconds=1000 * (time.perf_counter() - started_at),
+            answer=reply_data(response),
+            body=_format_result(response.body),
+            event=encode(event).decode(),
+            run=_run_id(event),
         )
 
     return [
@@ -126,15 +131,41 @@ async def _send_custom_event(console: Console, request: Request, fields: Mapping
     """Send a custom event, and show its subscribers."""
     try:
         if not is_custom_type(event_type := fields.get("own", "").strip()):
-            raise InvalidEvent('this is a platform event type; use its form under "Platform events" below')
-        event = event_from_form({**fields, "type": event_type}) | {
-            TENANT_ATTRIBUTE: fields.get("team", "").strip()
-        }
+            raise InvalidEvent(
+                'type: this is a platform event type; use its form under "Platform events" below'
+            )
+        event = event_from_form({"type": event_type, "subject": fields.get("subject", "")})
+        event |= {TENANT_ATTRIBUTE: fields.get("team", "").strip(), "data": _read_json(fields, "data", "{}")}
         reply = await send_for_reply(console, request, event)
     except PlatformError as error:
         return _render_custom_form(console, request, fields, error=error)
+    correlation_id = request.state.context.correlation_id
     return _render_custom_form(
-        console, request, fields, answer=reply, correlation_id=request.state.context.correlation_id
+        console, request, fields, answer=reply, event_id=event["id"], correlation_id=correlation_id
+    )
+
+
+def _read_json(fields: Mapping[str, str], name: str, default: str) -> JsonText:
+    """Return a field's JSON as it was typed, so that numbers keep their digits. Raises InvalidEvent."""
+    text = fields.get(name, "").strip() or default
+    try:
+        strict_json.loads(text)
+    except strict_json.InvalidJson as error:
+        raise InvalidEvent(f'{name}: {error}; strings must be quoted, as in "Ada"') from None
+    return JsonText(text.encode())
+
+
+def _format_result(response: bytes) -> str | None:
+    """Return the handler's return value as it was sent, or None if the response has none."""
+    value = response
+    with contextlib.suppress(ValueError):  # It is not an object.
+        value = read_members(value).get("result", b"")
+        value = read_members(value).get("body", value)
+    text = value.decode(errors="replace")
+    return (
+        (str(untrusted_json.loads_or_text(text)) if text.startswith('"') else indent_json(text))
+        if text
+        else None
     )
 
 
@@ -160,7 +191,6 @@ def _render_custom_form(
             "team": scope.tenant_id or next((tenant for _, tenant in subscribers), holder.tenant),
             **fields,
         },
-        event_id=uuid.uuid4(),  # Generate the ID now, so that a second click is recognised as a duplicate.
         **{"answer": None, **values},
     )
 
@@ -229,7 +259,7 @@ async def _function_names(console: Console, request: Request) -> list[str]:
 def _json_to_fields(form: Form, text: str) -> tuple[dict[str, str] | None, list[str]]:
     """Convert JSON to form field values. Return None and the errors if it does not fit the form."""
     try:
-        data: Any = strict_json.loads(text)
+        data: Any = strict_json.loads(text.strip() or "{}")
     except strict_json.InvalidJson as error:
         return None, [f"data: {error}"]
     texts = form.written(data)

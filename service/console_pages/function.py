@@ -15,13 +15,14 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.api_types.functions import FunctionJson
+from automation.builds.entries import SUCCEEDED
 from automation.errors import PlatformError
 from automation.events.configuration_summary import describe_settings
 from automation.events.model import FunctionId
 from automation.functions import time_texts
 from automation.functions.conditions import Reason
-from automation.functions.failure_groups import group_failures
-from automation.functions.status import status_of
+from automation.functions.failure_groups import group_failures, is_inherited
+from automation.functions.status import deployment_outcome, status_of
 from automation.invocations.event_routes import EventRoute
 from automation.invocations.statistics import HOURS, History
 from automation.runs.record import DURABLE, JOB, Run
@@ -69,6 +70,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             logs.search(function_id, wanted, access, MAX_SHOWN_LINES),
             load_runs(console.run_api, request, function_id),
         )
+        runs = [run for run in runs if not is_inherited(run, description)]
         cold_starts = summarize_starts((run.entry.revision, run.entry.start) for run in invocations)
         all_runs = [*runs, *(invocation.as_json() for invocation in invocations)]
         configuration = {**description["configuration"], "schedules": []}  # They have their own section.
@@ -129,7 +131,15 @@ def endpoints(console: Console) -> list[Endpoint]:
 
     async def build(request: Request) -> Response:
         record = await get_requested_build(console.builds, request, preview=True)
-        return console.page(request, "build", build=record, scope=Scope(record.third_party_id))
+        description = await describe(record.function) if record.status == SUCCEEDED else None
+        return console.page(
+            request,
+            "build",
+            scope=Scope(record.third_party_id),
+            build=record,
+            found=description,
+            outcome=description and deployment_outcome(description, None, record.build_id),
+        )
 
     return [
         Endpoint("GET", FUNCTION_PATH, function),

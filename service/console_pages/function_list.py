@@ -21,7 +21,8 @@ from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import Query
 from automation.functions import releases
-from automation.functions.conditions import Level
+from automation.functions.conditions import Level, Reason
+from automation.functions.remedies import opens_editor
 from automation.invocations.statistics import DailyCounts, HourlyCounts
 from service.console import event_flow
 from service.console.scope import ALL, PARAMETER, Scope
@@ -53,11 +54,17 @@ class Row:
         return first if first and first["level"] != Level.WAITS else None
 
     @property
+    def suspension(self) -> ConditionJson | None:
+        """The condition of a paused function or a suspended tenant, which a failure would hide."""
+        conditions = self.summary["status"]["conditions"]
+        return next((condition for condition in conditions if condition["reason"] == Reason.SUSPENDED), None)
+
+    @property
     def address(self) -> str:
         """The URL of the page with details about that condition."""
         pages = (remedy["page"] for remedy in (self.why["remedies"] if self.why else ()))
         return "/console/" + next(
-            (page for page in pages if page and not page.endswith("/code")), f"functions/{self.name}"
+            (page for page in pages if page and not opens_editor(page)), f"functions/{self.name}"
         )
 
     @property
@@ -158,7 +165,10 @@ def endpoints(console: Console) -> list[Endpoint]:
         own = [summary for summary in summaries if scope.includes(summary["third_party_id"])]
         own = console.data_access(request).summaries(own)
         groups = FunctionGroups.of(
-            own, text=query.text, after=after, limit=query.limit if "limit" in parameters else PAGE_SIZE
+            own,
+            text=query.text.strip(),
+            after=after,
+            limit=query.limit if "limit" in parameters else PAGE_SIZE,
         )
         parameters[PARAMETER] = scope.tenant_id or ALL
         conditions = await console.conditions(scope.tenant_id or query.third_party_id)

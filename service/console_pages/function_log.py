@@ -38,6 +38,7 @@ class LogLine:
     """Time of day in UTC."""
     revision: int | None = None
     text: str
+    stack: str = ""
     severity: str = ""
     """`error`, `warning`, or empty for all other lines."""
     run: str = ""
@@ -155,6 +156,7 @@ def to_log_line(function: FunctionId, line: PodLine) -> LogLine:
         at=f"{timestamp:%H:%M:%S}",
         revision=line.revision,
         text=message.text,
+        stack=message.stack,
         severity=severity_of(message.level),
         run=run_id(function, *message.failed_event) if message.failed_event else "",
         routine=message.is_routine,

@@ -13,7 +13,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.api_types.functions import FunctionJson
-from automation.errors import InvalidEvent, PlatformError
+from automation.errors import PlatformError
 from automation.events.configuration import ENV_PREFIX, INPUT_FORMATS
 from automation.events.configuration_summary import describe_settings
 from automation.events.model import FunctionId
@@ -55,6 +55,7 @@ def endpoints(console: Console) -> list[Endpoint]:
                 name: text for name, text in configuration.get("env", {}).items() if name not in INPUT_FORMATS
             },
             references=configuration.get("secrets", ()),
+            submitted=request.url.path.rpartition("/")[2],
             own_secret=own_secret,
             secrets=secrets,
             secrets_problem=secrets_problem,
@@ -66,13 +67,13 @@ def endpoints(console: Console) -> list[Endpoint]:
         await require_function(function, console.live_status.describe)
         try:
             return await store_secret(console, request, f"/console/functions/{function}/settings")
-        except InvalidEvent as error:
+        except PlatformError as error:
             return await show(request, error)
 
     async def preview(request: Request, event: dict[str, Any], **page_options: Any) -> Response:
         try:
             return await plan_page(console, request, event, edited=True, **page_options)
-        except InvalidEvent as error:
+        except PlatformError as error:
             return await show(request, error)
 
     async def change_variable(request: Request) -> Response:

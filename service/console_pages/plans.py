@@ -44,13 +44,10 @@ def endpoints(console: Console) -> list[Endpoint]:
 
     async def show(request: Request) -> Response:
         plan_id = await plans.resolve_plan_id(api, request)
-        change = await plans.find_secret_change(api, plan_id)
         matches = (await readers.call(index.page, Query(plan_id=plan_id, limit=1))).plans
         if not matches:
-            raise NotFound(
-                await readers.call(index.end_reason, plan_id)
-                or "no plan with this ID is pending approval; it was already approved or has expired"
-            )
+            return await show_decided(request, plan_id)
+        change = await plans.find_secret_change(api, plan_id)
         plan: Mapping[str, object] | None
         if change:
             summary = [line.as_json() for line in change.summary]
@@ -72,6 +69,23 @@ def endpoints(console: Console) -> list[Endpoint]:
             problem=problem,
         )
 
+    async def show_decided(request: Request, plan_id: str) -> Response:
+        """Say what has become of a plan that is not pending. Raises NotFound if that is unknown."""
+        function = await readers.call(index.function_of, plan_id)
+        try:
+            await plans.find_secret_change(api, plan_id)
+            outcome = await readers.call(index.end_reason, plan_id)
+        except NotFound as decided:
+            outcome = decided.message
+        if not (outcome or function):
+            raise NotFound(
+                "no plan with this ID is pending approval; it has expired, or was decided long ago"
+            )
+        scope = Scope(function.third_party_id) if function else request.state.scope
+        return console.page(
+            request, "plan_decided", place="plans", scope=scope, outcome=outcome, name=str(function or "")
+        )
+
     async def preview_changes(request: Request, plan_id: str) -> tuple[Mapping[str, object] | None, str]:
         """Return the changes that the plan's event would make now, or the reason why they are unknown."""
         try:
@@ -87,12 +101,17 @@ def endpoints(console: Console) -> list[Endpoint]:
             if not error.details:
                 raise
             return redirect_to(f"/console/plans/{error.details[0]}")
+        except NotFound:  # Someone else was faster.
+            return await show(request)
         return redirect_to(f"/console/functions/{event.function}" if event.function else LIST_PATH)
 
     async def reject(request: Request) -> Response:
         reason = (await console.form(request)).get("reason", "")
-        await plans.reject_plan(api, request, reason[: plans.MAX_REASON_CHARACTERS])
-        return redirect_to(request.state.scope.url(LIST_PATH))
+        try:
+            rejected = await plans.reject_plan(api, request, reason[: plans.MAX_REASON_CHARACTERS])
+        except NotFound:
+            return await show(request)
+        return redirect_to(f"/console/plans/{rejected['plan_id']}")
 
     return [
         Endpoint("GET", LIST_PATH, list_pending),

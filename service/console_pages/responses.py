@@ -1,6 +1,7 @@
 """Helpers for all pages: layout, error pages, the sign-in form, redirects, links and queries."""
 
 import asyncio
+import hashlib
 import time
 import urllib.parse
 from collections import Counter
@@ -8,7 +9,7 @@ from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Generic, TypeVar
 
-from starlette.datastructures import QueryParams
+from starlette.datastructures import URL, QueryParams
 from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 
@@ -22,12 +23,14 @@ from automation.invocations.function_lookups import FunctionLookups
 from automation.invocations.invoker import Invoker
 from automation.invocations.statistics import InvocationStatistics
 from automation.invocations.subscribers import Subscribers
+from automation.ports import ObjectStore
 from automation.quotas.stage_expiries import Expiries
 from automation.secrets.function_secrets import FunctionSecrets
 from automation.status.live_status import LiveStatus
 from automation.updates.event_queues import EventQueues
+from service.console.forms import identify_forms
 from service.console.rendering import render
-from service.console.scope import Scope
+from service.console.scope import Scope, format_url
 from service.dependencies import ServiceDependencies
 from service.http.errors import NotIdentified, Unauthorized, error_headers
 from service.http.responses import HTMLResponse
@@ -53,23 +56,39 @@ CACHE_SECONDS: Final = 1.0
 """How long a result is cached. Open tabs refresh every five seconds."""
 
 
-def page(template: str, status: int = 200, **values: Any) -> Response:
-    """Return a page of the console."""
-    return HTMLResponse(render(template, **values), status, headers=CONSOLE_HEADERS)
+def page(request: Request, template: str, status: int = 200, **values: Any) -> Response:
+    """Return a page of the console, whose links and forms stay in the request's scope."""
+    scope: Scope = getattr(request.state, "scope", Scope())
+    text = render(template, scope=scope, user=user_of(request), **values)
+    return HTMLResponse(identify_forms(scope.keep_in_page(text)), status, headers=CONSOLE_HEADERS)
+
+
+def user_of(request: Request) -> str:
+    """Return an ID of the signed-in user that outlasts the session, or an empty string without one."""
+    if not (holder := getattr(request.state, "holder", None)):
+        return ""
+    identity = holder.name, holder.tenant, holder.fingerprint, holder.stored and holder.stored.id
+    return hashlib.sha256(ascii(identity).encode()).hexdigest()[:32]
 
 
 def error_page(console: "Console", request: Request, error: PlatformError) -> Response:
     """Render an error as a page. Without a session, render the sign-in page."""
     if isinstance(error, Unauthorized):
-        address = request.url.path + (f"?{request.url.query}" if request.url.query else "")
+        # A form's own URL is not a page, so the user returns to the page that has the form.
+        is_form = request.method == "POST"
+        url = URL(request.headers.get("referer", "/console")) if is_form else request.url
+        address = url.path + (f"?{url.query}" if url.query else "")
         if not isinstance(error, NotIdentified):
-            return sign_in_form(request, address, status=error.status)
+            unsent = "Your session has expired, so nothing was changed. Sign in, and submit the form again."
+            return sign_in_form(request, address, problem=unsent if is_form else "", status=error.status)
         return sign_in_form(
             request, address, problem=error.message, status=error.status, again=console.sign_out
         )
     title = _TITLES.get(error.status, "Request failed")
     correlation_id = "" if error.status == 404 else request.state.context.correlation_id
-    response = page("error", error.status, title=title, message=error.message, correlation_id=correlation_id)
+    response = page(
+        request, "error", error.status, title=title, message=error.message, correlation_id=correlation_id
+    )
     response.headers.update(error_headers(error))
     return response
 
@@ -81,7 +100,9 @@ def sign_in_form(
 
     `again` is the identity provider's sign-out URL, which lets the user start a new session.
     """
-    return page("sign_in", status, next=address, problem=problem, again=again, trusted=_is_trusted(request))
+    return page(
+        request, "sign_in", status, next=address, problem=problem, again=again, trusted=_is_trusted(request)
+    )
 
 
 def _is_trusted(request: Request) -> bool:
@@ -106,14 +127,14 @@ def without_empty(parameters: QueryParams) -> QueryParams:
 
 def page_after(path: str, parameters: Mapping[str, str], after: str, name: str = "continue") -> str:
     """Return the URL of the page that follows `after`, or of the first page if `after` is empty."""
-    query = {**parameters, name: after}
-    return f"{path}?{urllib.parse.urlencode({name: text for name, text in query.items() if text})}"
+    return format_url(path, **{**parameters, name: after})
 
 
 @dataclass(frozen=True, kw_only=True)
 class Console(ServiceDependencies):
     """The components that pages use, with helpers for rendering and forms."""
 
+    objects: ObjectStore
     run_api: RunDependencies
     plan_api: PlanDependencies
     tenant_list: TenantList
@@ -152,9 +173,9 @@ class Console(ServiceDependencies):
     ) -> Response:
         """Render a page. With an error, use its status and pass its details as `problems`.
 
-        A page whose URL does not name its stage passes `scope`.
+        A page whose URL does not name its stage passes `scope`. `given` has the submitted form, if any.
         """
-        scope: Scope = values.pop("scope", request.state.scope)
+        scope = request.state.scope = values.pop("scope", request.state.scope)
         pending = Counter(map(scope.includes, request.state.pending_plans))
         defaults = {
             "place": "functions",  # The active navigation entry.
@@ -162,12 +183,12 @@ class Console(ServiceDependencies):
             "environment": self.settings.environment,
             "sign_out": self.sign_out,
             "offers_token": self.offers_token(request),
-            "scope": scope,
+            "given": getattr(request.state, "form", {}),
             "undecided": pending[True],
             "undecided_elsewhere": pending[False],
             "problems": problems_of(error),
         }
-        response = page(template, error.status if error else 200, **defaults | values)
+        response = page(request, template, error.status if error else 200, **defaults | values)
         if error:
             request.state.context.add_error(error)
             response.headers.update(error_headers(error))
@@ -184,9 +205,12 @@ class Console(ServiceDependencies):
         return expiry.at.isoformat() if expiry else ""
 
     async def form(self, request: Request) -> Mapping[str, str]:
-        """Return a form's non-empty fields, with CRLF line endings converted to LF."""
-        fields = urllib.parse.parse_qsl((await self.read(request)).decode("utf-8", "replace"))
-        return {name: text.replace("\r\n", "\n") for name, text in fields}
+        """Return a form's fields, with CRLF line endings converted to LF."""
+        if not hasattr(request.state, "form"):
+            body = (await self.read(request)).decode("utf-8", "replace")
+            fields = urllib.parse.parse_qsl(body, keep_blank_values=True)
+            request.state.form = {name: text.replace("\r\n", "\n") for name, text in fields}
+        return dict(request.state.form)
 
 
 def problems_of(error: PlatformError | None) -> tuple[str, ...]:

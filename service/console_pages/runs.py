@@ -1,27 +1,30 @@
-"""Pages of runs: lists of one function or of all, a single run, and retries of failed invocations."""
+"""Pages of runs: lists of one function or of all, and a single run with its actions."""
 
-import asyncio
 import datetime
 import json
-import time
-from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from typing import Any, Final
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.api_types.functions import FunctionJson
 from automation.api_types.runs import LogLineJson, RunDetailsJson, RunJson
 from automation.dead_letters import display
 from automation.durable.run_steps import awaited_callback
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
-from automation.functions.failure_groups import group_failures, location_of, message_of
+from automation.functions.failure_groups import (
+    FailureGroup,
+    group_failures,
+    is_inherited,
+    location_of,
+    message_of,
+)
 from automation.logs.invocation_lines import is_uncertain
 from automation.runs.invocation_history import MAX_LISTED_FUNCTIONS, RunFilter
 from automation.runs.record import (
-    CALL,
     CANCELLED,
     DURABLE,
     FAILED,
@@ -32,10 +35,9 @@ from automation.runs.record import (
     SUCCEEDED,
     WAITING,
     Run,
-    milliseconds,
 )
-from automation.runs.run_texts import is_retryable, with_subject
-from automation.runs.store import MAX_LIMIT, Query
+from automation.runs.run_texts import RUN_AGAIN, with_subject
+from automation.runs.store import Query
 from service.clients.dead_letter_client import find_dead_letter
 from service.console.run_steps import Timeline, tree
 from service.console.scope import PARAMETER, Scope
@@ -45,8 +47,7 @@ from service.console_pages.function_heading import load_heading
 from service.console_pages.function_log import MAX_SHOWN_LINES, LogLine, severity_of, to_log_line
 from service.console_pages.responses import Console, is_navigation, page_after, redirect_to, without_empty
 from service.console_pages.source_excerpts import failed_lines, step_lines
-from service.http.errors import NotFound, StateConflict
-from service.rest.functions import require_function
+from service.http.errors import NotFound
 from service.rest.parameters import function_from_path, validate_paged
 from service.rest.retries import retry_run
 from service.rest.runs import (
@@ -69,16 +70,6 @@ MAX_RECENT_RUNS: Final = 5
 """Maximum number of runs of each kind on a function's page."""
 _JOB_LINES: Final = 20
 _RECENT: Final = datetime.timedelta(minutes=2)
-
-RETRY_PATH: Final = "/console/functions/{third_party_id}/{parser_id}/retry"
-
-MAX_RETRIED: Final = 100
-"""Maximum number of failed invocations that one request retries."""
-MAX_SEARCHED: Final = 1000
-"""Number of recent runs to search for failed invocations."""
-RETRY_SECONDS: Final = 20.0
-"""No further retry starts after this time, because a browser is waiting for the page."""
-RETRY_CONCURRENCY: Final = 4
 
 _FILTERS: Final = ("all", "slowest", "text", "parser_id", "status", "since")
 _API_PARAMETERS: Final = ("all", "slowest", "text", "parser_id", "continue")
@@ -123,32 +114,40 @@ def endpoints(console: Console) -> list[Endpoint]:
     ) -> Response:
         run = await run_details(api, record)
         description = await describe(record.function)
-        revisions = description["revisions"] if description else []
+        # The revisions and the code of a new function say nothing about a run of its predecessor.
+        own = description if description and not is_inherited(run, description) else None
+        revisions = own["revisions"] if own else []
         numbers = [revision["revision"] for revision in revisions]
         is_durable = record.kind == DURABLE
         return console.page(
             request,
             "durable_run" if is_durable else "run",
             error,
-            problem=error and f"{error_title}: {error.message}",
+            problem=error and f"{error_title}: {error.message.replace(RUN_AGAIN, 'nothing was repeated')}",
             scope=Scope(record.function.third_party_id),
             name=str(record.function),
             running=description["revision"] if description else None,
+            found=description,
+            is_inherited=description and not own,
             revisions=revisions,
             deployed=numbers.index(run["revision"]) if run["revision"] in numbers else None,
             **await (
-                _durable_values(request, record, run)
+                _durable_values(request, own, record, run)
                 if is_durable
-                else _invocation_values(request, record, run)
+                else _invocation_values(request, own, record, run)
             ),
         )
 
-    async def _invocation_values(request: Request, record: Run, run: RunDetailsJson) -> dict[str, Any]:
+    async def _invocation_values(
+        request: Request, description: FunctionJson | None, record: Run, run: RunDetailsJson
+    ) -> dict[str, Any]:
         if run["history"][-1]["what"] == FAILURE_RESPONSE:
             # The control plane knows of the failure before the function's log shows it.
             run["state"] = FAILED
         runs, _ = await load_runs(api, request, record.function)
-        (group,) = group_failures([run], states=(run["state"],))
+        groups = group_failures(
+            other for other in runs if description and not is_inherited(other, description)
+        )
         is_recent = (
             record.state in (WAITING, RUNNING)
             or datetime.datetime.now(datetime.UTC) - record.history[-1].at < _RECENT
@@ -163,23 +162,26 @@ def endpoints(console: Console) -> list[Endpoint]:
             "went_well": record.succeeded_first_try,
             "reads": reads_dead_letter or letter is not None or record.succeeded_first_try,
             "data": display.data_of(letter) if letter else run["data"],
-            "throw_away": letter
-            and dead_letters.page_url(Scope(), letter["place"], "purge", letter=letter["id"]),
+            "throw_away": letter and dead_letters.page_url(letter["place"], "purge", letter=letter["id"]),
             "where": location_of(run),
-            "same": next(
-                (candidate for candidate in group_failures(runs) if candidate.kind == group.kind), group
-            ),
-            "lines": await failed_lines(console.code, run),
+            "same": next((group for group in groups if group.has(run["id"])), FailureGroup([run])),
+            "lines": await failed_lines(console.code, description, run),
             "log": list(map(_to_invocation_log_line, run["lines"])) or await _job_lines(api, record),
         }
 
-    async def _durable_values(request: Request, record: Run, run: RunDetailsJson) -> dict[str, Any]:
+    async def _durable_values(
+        request: Request, description: FunctionJson | None, record: Run, run: RunDetailsJson
+    ) -> dict[str, Any]:
         runs, _ = await load_runs(api, request, record.function)
         callback = awaited_callback(run["waits_for"])
         failed = [step for step in run["steps"] if step["state"] == FAILED and step["parent"] is None]
-        failed_step = failed[-1] if failed and run["state"] == FAILED else None
+        failed_step = failed[-1] if failed and run["state"] in (FAILED, RESENT) else None
         relevant_step = callback or failed_step
-        lines = await step_lines(console.code, run, relevant_step["name"] or "") if relevant_step else ()
+        lines = (
+            await step_lines(console.code, description, run, relevant_step["name"] or "")
+            if relevant_step
+            else ()
+        )
         # The log is outside the part that refreshes, because a run can span months of it.
         log = await latest_lines(api, record) if is_navigation(request) else []
         return {
@@ -192,7 +194,7 @@ def endpoints(console: Console) -> list[Endpoint]:
                 replace(to_log_line(record.function, line), is_uncertain=is_uncertain(line.text))
                 for line in log[-MAX_SHOWN_LINES:]
             ],
-            "lines": lines or await failed_lines(console.code, run),
+            "lines": lines or await failed_lines(console.code, description, run),
             "others": [other for other in runs if other["kind"] == DURABLE and other["id"] != record.id][
                 :MAX_RECENT_RUNS
             ],
@@ -224,36 +226,6 @@ def endpoints(console: Console) -> list[Endpoint]:
             return await page(request, run, problem, "Could not send the response")
         return redirect_to(f"/console/runs/{run.id}")
 
-    async def confirm_all(request: Request) -> Response:
-        function, like = function_from_path(request), request.query_params.get("like", "")
-        description, counted_at = (
-            await require_function(function, describe),
-            int(time.time() * 1000),
-        )
-        invocations = await find_failed_invocations(api, request, function, counted_at, like)
-        return console.page(
-            request,
-            "failed_calls_confirmation",
-            name=str(function),
-            running=description["revision"],
-            count=len(invocations),
-            more=len(invocations) == MAX_RETRIED,
-            message=message_of(invocations[0].as_json()) if like and invocations else "",
-            fields={"looked": counted_at, "like": like},
-        )
-
-    async def retry_all(request: Request) -> Response:
-        function, fields = function_from_path(request), await console.form(request)
-        # Exclude invocations that failed after the confirmed number was shown.
-        counted_at = fields.get("looked", "")
-        before = int(counted_at) if counted_at.isdecimal() else 0
-        report = await retry_runs(
-            api,
-            request,
-            await find_failed_invocations(api, request, function, before, fields.get("like", "")),
-        )
-        return console.page(request, "failed_calls_report", name=str(function), report=report)
-
     return [
         Endpoint("GET", "/console/runs", list_runs),
         Endpoint("GET", LIST_PATH, list_runs),
@@ -261,8 +233,6 @@ def endpoints(console: Console) -> list[Endpoint]:
         Endpoint("GET", RUN_PATH, show),
         Endpoint("POST", f"{RUN_PATH}/retry", retry),
         Endpoint("POST", f"{RUN_PATH}/answer", send_callback),
-        Endpoint("GET", RETRY_PATH, confirm_all),
-        Endpoint("POST", RETRY_PATH, retry_all),
     ]
 
 
@@ -340,75 +310,3 @@ async def load_runs(
     except PlatformError as error:
         return [], f"Unavailable: {error.message}"
     return await api.data_access(request).describe_runs(page.runs, MAX_RECENT_RUNS), ""
-
-
-@dataclass
-class RetryReport:
-    """The result of retrying failed invocations."""
-
-    sent: int = 0
-    failures: list[tuple[RunJson, str]] = field(default_factory=list)
-    """The invocations that failed again or could not be sent, each with its error."""
-    left: int = 0
-    """Number of invocations that were not attempted."""
-    stopped: str = ""
-    """Why the retries stopped early. Empty if they did not, or if the time limit was the reason."""
-
-
-async def find_failed_invocations(
-    api: RunDependencies, request: Request, function: FunctionId, before: int, like: str = ""
-) -> Sequence[Run]:
-    """Return a function's latest failed invocations up to a time in milliseconds, oldest first.
-
-    Jobs are excluded because they take long, and durable runs because a retried one stays failed. If `like`
-    is a run ID, only invocations with that run's error are returned.
-    """
-    query = Query(third_party_id=function.third_party_id, parser_id=function.parser_id, limit=MAX_LIMIT)
-    runs = list[Run]()
-    for _ in range(MAX_SEARCHED // MAX_LIMIT):
-        page = await api.runs.list(query)
-        runs += [
-            run
-            for run in page.runs
-            if (run.kind, run.state) == (CALL, FAILED)
-            and milliseconds(run.ended_at) <= before
-            and is_retryable(run.as_json())
-        ]
-        if len(runs) >= MAX_RETRIED or not page.after:
-            break
-        query = replace(query, after=page.after)
-    runs = api.data_access(request).runs(runs)
-    if like:
-        groups = group_failures(run.as_json() for run in runs)
-        matching_ids = {member["id"] for group in groups for member in group.runs if group.has(like)}
-        runs = [run for run in runs if run.id in matching_ids]
-    return runs[:MAX_RETRIED][::-1]
-
-
-async def retry_runs(api: RunDependencies, request: Request, runs: Sequence[Run]) -> RetryReport:
-    """Retry runs, a few at a time."""
-    report, deadline = RetryReport(), time.monotonic() + RETRY_SECONDS
-    # Events that are not stored with their run are looked up in the dead-letter queue, which allows one
-    # reader at a time.
-    limits = {True: asyncio.Semaphore(RETRY_CONCURRENCY), False: asyncio.Semaphore(1)}
-
-    async def send(run: Run) -> None:
-        async with limits[run.has_event]:
-            if report.stopped or time.monotonic() > deadline:
-                report.left += 1
-                return
-            context = replace(request.state.context, log={})
-            try:
-                result = await retry_run(api, request, run, context)
-            except PlatformError as error:
-                report.failures.append((run.as_json(), error.message))
-                if not isinstance(error, StateConflict):
-                    report.stopped = error.message
-                return
-            report.sent += 1
-            if result["status"] == "failed":
-                message = (result["result"].get("error") or {}).get("message", "")
-                report.failures.append((run.as_json(), message))
-
-    await asyncio.gather(*map(send, runs))
-    return report

@@ -28,3 +28,17 @@ def scope_of(request: Request, name: str) -> Scope:
     tenant_id = name.partition("/")[0]
     is_accessible = TENANT_ID.accepts(tenant_id) and request.state.holder.may_access(tenant_id)
     return Scope(tenant_id if is_accessible else "")
+
+
+def enter_stage(request: Request, name: str, field: str) -> None:
+    """Select the stage of the tenant ID or function that a form names. Raises InvalidEvent.
+
+    A user who has selected a stage other than production must not change anything outside it.
+    """
+    selected, named = request.state.scope, scope_of(request, name)
+    if named and not selected.is_production and named != selected:
+        raise InvalidEvent(
+            f"{field}: {name} is outside the selected stage; use the tenant {selected.tenant_id}, or switch "
+            "to the other stage first"
+        )
+    request.state.scope = named or selected

@@ -53,7 +53,7 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def store(request: Request) -> Response:
         try:
             return await store_secret(console, request, request.url.path)
-        except InvalidEvent as error:
+        except PlatformError as error:
             return await show(request, error)
 
     return [Endpoint("GET", PATH, show), Endpoint("POST", PATH, store)]
@@ -67,7 +67,7 @@ async def store_secret(console: Console, request: Request, page: str) -> Respons
     if "\n" not in (line := value.rstrip("\n")):
         value = line
     if not value:
-        raise InvalidEvent("the value is empty; enter one")
+        raise InvalidEvent("value: it is empty; enter one")
     validate_values(values := {key: value.encode()})
     change = await console.plan_api.secret_rotation.set_values(
         owner, values, request.state.holder.sender, restart=True, dry_run=False

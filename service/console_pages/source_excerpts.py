@@ -4,13 +4,14 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from automation.api_types.common import OwnedJson
+from automation.api_types.functions import FunctionJson
 from automation.api_types.runs import RunJson
 from automation.api_types.status import PlaceJson, SourceLineJson
 from automation.builds.uploads import CodeArchive
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.failure_groups import frame_of
+from automation.functions.remedies import revision_entry
 from service.console_pages.code import ArchiveFiles
 
 Line = tuple[int, str, bool]
@@ -21,43 +22,49 @@ _CONTEXT_LINES: Final = 3
 _CACHE_SIZE: Final = 256
 
 _cache: dict[tuple[object, ...], Sequence[Line]] = {}
-"""Excerpts are cached because a revision's code never changes, and pages reload every few seconds."""
+"""Excerpts are cached by content hash, because pages reload every few seconds."""
 
 
-async def failed_lines(code: CodeArchive, run: RunJson) -> Sequence[Line]:
+async def failed_lines(code: CodeArchive, description: FunctionJson | None, run: RunJson) -> Sequence[Line]:
     """Return the code around a run's error, or nothing if its location is unknown. Never raises."""
     frame = frame_of(run)
     return (
-        await lines_at(code, run, {"file": frame["file"], "line": frame["line"], "revision": run["revision"]})
+        await lines_at(
+            code, description, {"file": frame["file"], "line": frame["line"], "revision": run["revision"]}
+        )
         if frame
         else ()
     )
 
 
-async def lines_at(code: CodeArchive, record: OwnedJson, location: PlaceJson) -> Sequence[Line]:
-    """Return the code around a revision's `file` and `line`. `record` has the function's IDs."""
+async def lines_at(
+    code: CodeArchive, description: FunctionJson | None, location: PlaceJson
+) -> Sequence[Line]:
+    """Return the code around a revision's `file` and `line`."""
     cache_key = location["file"], location["line"]
-    return await _load_excerpt(code, record, location["revision"], cache_key, lambda texts: location)
+    return await _load_excerpt(code, description, location["revision"], cache_key, lambda texts: location)
 
 
-async def step_lines(code: CodeArchive, run: RunJson, name: str) -> Sequence[Line]:
+async def step_lines(
+    code: CodeArchive, description: FunctionJson | None, run: RunJson, name: str
+) -> Sequence[Line]:
     """Return the code around the only quoted occurrence of a step's name. Never raises."""
     return await _load_excerpt(
-        code, run, run["revision"], (name,), lambda texts: find_step_location(texts, name)
+        code, description, run["revision"], (name,), lambda texts: find_step_location(texts, name)
     )
 
 
 async def _load_excerpt(
     code: CodeArchive,
-    record: OwnedJson,
+    description: FunctionJson | None,
     revision: int | None,
     cache_key: tuple[object, ...],
     find: Callable[[Mapping[str, str]], SourceLineJson | None],
 ) -> Sequence[Line]:
-    function = FunctionId(record["third_party_id"], record["parser_id"])
-    if not revision:
+    if not (description and revision and (entry := revision_entry(description, revision))):
         return ()
-    key = function, revision, *cache_key
+    function = FunctionId.from_json(description)
+    key = function, entry["content_hash"], *cache_key
     if key not in _cache:
         try:
             with await code.open_revision(function, revision) as archive:

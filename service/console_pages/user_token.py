@@ -26,9 +26,9 @@ def endpoints(console: Console) -> list[Endpoint]:
         if request.method == "POST":
             if not console.offers_token(request):
                 raise InvalidEvent("only SSO users can create a token here, and only with identityTokens")
-            form = QueryParams(await console.form(request))
+            form = QueryParams(hours=(await console.form(request)).get("hours", str(MAX_HOURS)))
             fields = parameters.validate(form, {"hours": parameters.integer_range(MAX_HOURS)})
-            seconds = int(fields.get("hours", MAX_HOURS)) * 3600
+            seconds = int(fields["hours"]) * 3600
             token = await console.issue_token(
                 request, {"name": "sso", "rights": permissions, "ttl_seconds": seconds}
             )

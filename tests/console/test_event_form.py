@@ -3,10 +3,9 @@
 import pytest
 
 from automation import schemas
-from automation.errors import InvalidEvent
 from automation.events.parser import ACCEPTED_TYPES
 from automation.events.types import TYPES
-from service.console.event_form import Form, fields_of, invocation_data
+from service.console.event_form import Form, fields_of
 from service.http import strict_json
 
 TYPE_PREFIX = "io.knative.lambda."
@@ -131,10 +130,3 @@ def test_required_fields_come_first():
     assert [field.label for field in form_of().data.needed] == ["spec", "reason"]
     assert [field.label for field in spec.needed] == ["source", "runtime"]
     assert metadata.needed == metadata.fields
-
-
-def test_invocation_payload_is_parsed_as_json():
-    assert invocation_data('{"a": 1}', strict_json.loads) == '{"payload": {"a": 1}}'
-
-    with pytest.raises(InvalidEvent, match="malformed JSON at line 1 column 1; strings must be quoted"):
-        invocation_data("Ada", strict_json.loads)

@@ -5,7 +5,7 @@ from service.console.rendering import ASSETS, Asset, asset_url, render
 
 
 def test_escapes_values():
-    page = render("error", title="Not found", message="<b>x</b>", correlation_id="c-1")
+    page = render("error", title="Not found", message="<b>x</b>", correlation_id="c-1", user="")
 
     assert "&lt;b&gt;x&lt;/b&gt;" in page
     assert "<b>" not in page

@@ -77,7 +77,11 @@ async def follow(client, page, *links):
 
 def form_of(page, action):
     """Return the fields of the first form that leads there, as a browser would send them."""
-    form = re.search(rf'<form[^>]* action="{re.escape(action)}">(.*?)</form>', page.text, re.DOTALL)[1]
+    form = re.search(
+        rf'<form[^>]* action="{re.escape(action)}(?:\?third_party_id=[\w.-]+)?">(.*?)</form>',
+        page.text,
+        re.DOTALL,
+    )[1]
     fields = re.findall(r'name="([^"]+)" value="([^"]*)"', form)
     return {name: html.unescape(text) for name, text in fields}
 
@@ -85,4 +89,4 @@ def form_of(page, action):
 async def submit_confirmation(client, page, **changes):
     """Submit the page's confirmation form."""
     action = re.search(r'<form class="decide"[^>]* action="([^"]+)"', page.text)[1]
-    return await client.post(action, data=form_of(page, action) | changes)
+    return await client.post(html.unescape(action), data=form_of(page, action) | changes)

@@ -2,7 +2,7 @@
 
 import contextlib
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final
 from urllib.parse import urlsplit
@@ -44,7 +44,7 @@ class HttpFunctions:
     def call(
         self, name: str, message: Message, seconds: float, max_bytes: int = MAX_RESPONSE_BYTES
     ) -> FunctionResponse | None:
-        headers = {"content-type": message.content_type, "prefer": "reply"}
+        headers = ("content-type", message.content_type), ("prefer", "reply")
         response = _await_restart(
             partial(self._send, name, "POST", "", headers, message.body, max_bytes), seconds
         )
@@ -62,7 +62,7 @@ class HttpFunctions:
         name: str,
         method: str,
         path: str,
-        headers: Mapping[str, str],
+        headers: Sequence[tuple[str, str]],
         body: bytes | None,
         max_bytes: int,
         seconds: float,
@@ -73,7 +73,7 @@ class HttpFunctions:
                 method,
                 url + path,
                 body=body,
-                headers={**headers, "host": host},
+                headers=urllib3.HTTPHeaderDict([*headers, ("host", host)]),
                 timeout=urllib3.Timeout(total=seconds),
                 redirect=False,
                 preload_content=False,
@@ -138,7 +138,8 @@ def _await_restart(
 
 
 def _read_response(response: BaseHTTPResponse, deadline: float, max_bytes: int) -> FunctionResponse | None:
-    headers = {name.lower(): value for name, value in response.headers.items()}
+    lines = [*response.headers.items()]
+    headers = {name.lower(): value for name, value in lines}
     body = b""
     while len(body) <= max_bytes and (chunk := response.read1(64 * 1024)):
         body += chunk
@@ -146,7 +147,7 @@ def _read_response(response: BaseHTTPResponse, deadline: float, max_bytes: int) 
             response.close()
             return None
     if len(body) <= max_bytes:
-        return FunctionResponse(status=response.status, headers=headers, body=body)
+        return FunctionResponse(status=response.status, headers=headers, body=body, header_lines=lines)
     response.close()
     raise ResponseWithheld(
         f"the function's response exceeds the limit of {max_bytes} bytes for synchronous invocations; "

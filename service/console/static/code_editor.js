@@ -1,26 +1,40 @@
 // The code editor on the pages that create and edit a function.
 
-/** Saves a form's draft in this tab until it is submitted, because console pages are never cached. */
+/**
+ * Saves a form's draft in this tab until it is deployed, because console pages are never cached. A draft has only the
+ * edited fields, and a field with `data-variant` has a value for each variant.
+ */
 class SavedDraft extends HTMLElement {
   connectedCallback() {
     const form = this.closest("form");
+    const { base, name } = form.elements;
     const key = `draft ${this.getAttribute("key")}`;
-    const fields = () => [...form.querySelectorAll("textarea, input:not([type=hidden])")];
-    const currentValues = () => Object.fromEntries(fields().map((field) => [field.name, field.value]));
-    const initialValues = currentValues();
-    const draft = JSON.parse(sessionStorage.getItem(key) ?? "{}");
-    const changed = fields().filter((field) => (draft[field.name] ?? field.value) !== field.value);
+    const load = () => ({ values: {}, ...JSON.parse(sessionStorage.getItem(key)) });
+    const keyOf = (field) => `${field.name} ${field.dataset.variant ?? ""}`;
+    const draft = load();
+    const fields = [...form.querySelectorAll("textarea, input:not([type=hidden])")];
+    const changed = fields.filter((field) => (draft.values[keyOf(field)] ?? field.value) !== field.value);
     if (changed.length) {
-      for (const field of changed) field.value = draft[field.name];
+      // The control plane compares it with the current code, in case someone else has deployed since.
+      const currentBase = base?.value;
+      if (base) base.value = draft.base;
+      for (const field of changed) {
+        field.value = draft.values[keyOf(field)];
+        field.closest("details")?.setAttribute("open", "");
+      }
       this.#offerDiscard(() => {
-        for (const field of fields()) {
-          field.value = initialValues[field.name];
+        if (base) base.value = currentBase;
+        for (const field of fields) {
+          field.value = field.defaultValue;
           field.dispatchEvent(new Event("input"));
         }
         sessionStorage.removeItem(key);
       });
     }
-    form.addEventListener("input", () => sessionStorage.setItem(key, JSON.stringify(currentValues())));
+    form.addEventListener("input", ({ target }) => {
+      const values = { ...load().values, [keyOf(target)]: target.value };
+      sessionStorage.setItem(key, JSON.stringify({ of: name?.value.trim() ?? this.getAttribute("key"), base: base?.value, values }));
+    });
   }
 
   #offerDiscard(discard) {

@@ -21,6 +21,7 @@ function morph(old, next) {
     if (old.data !== next.data) old.data = next.data;
     return;
   }
+  if (old.name === "submission") return; // Both clicks of a double click must send the same ID.
   for (const { name } of [...old.attributes]) {
     // Keep expanded <details> elements open.
     if (!next.hasAttribute(name) && !(name === "open" && old.nodeName === "DETAILS")) old.removeAttribute(name);
@@ -210,6 +211,23 @@ document.addEventListener("keydown", (event) => {
   if (search) search.focus();
   else location.assign(`${document.querySelector(".top nav a").href}#search`);
 });
+
+/** Drafts and payloads belong to their user. They outlast an expired session, but not signing out. */
+const { user } = document.body.dataset;
+if (user && sessionStorage.getItem("user") !== user) {
+  sessionStorage.clear();
+  sessionStorage.setItem("user", user);
+}
+document.addEventListener("submit", ({ target }) => target.action.includes("/sign-out") && sessionStorage.clear());
+
+/** Discard the drafts of the function whose code was just deployed. */
+const deployed = new URLSearchParams(location.hash.slice(1)).get("deployed");
+if (deployed) {
+  history.replaceState(null, "", location.pathname + location.search);
+  for (const [key, text] of Object.entries(sessionStorage)) {
+    if (key.startsWith("draft ") && JSON.parse(text).of === deployed) sessionStorage.removeItem(key);
+  }
+}
 
 /** Sign in with the ticket in the URL fragment, and remove the ticket from the browser history. */
 function redeemTicket() {

@@ -98,7 +98,7 @@ def test_unavailable_server_is_retryable(adapter, ask, problem, nobody, closed):
 @pytest.mark.parametrize("status", [302, 503])
 def test_web_request_stays_at_its_function_and_returns_any_response(status, server, closed):
     server.answers = [Response(status, {"page": 1}, {"location": f"{server.url}/elsewhere"})]
-    request = WebRequest(method="PUT", path="//other/a?b=1", headers={"x-customer": "17"}, body=b"{}")
+    request = WebRequest(method="PUT", path="//other/a?b=1", headers=[("x-customer", "17")], body=b"{}")
 
     response = closed(gateway(server.url)).request(NAME, request, 5)
 

@@ -2,6 +2,7 @@
 
 import html
 import re
+import uuid
 
 import pytest
 
@@ -46,7 +47,9 @@ async def test_change_applies_once_and_outdates_other_plans(author, hello):
     assert_shows(
         first, "command.function.rollback rolled_back", "You rolled back to revision 1 as revision 3"
     )
-    assert_shows(again, "command.function.rollback: skipped")
+    assert (again.url.path, hello.describe()["revision"]) == (HELLO, 3)
+    resent = form_of(planned, "/console/changes") | {"submission": "after going back"}
+    assert_shows(await author.post("/console/changes", data=resent), "command.function.rollback: skipped")
     assert (first.url.path, page_text(await author.get(HELLO)).count("Roll back")) == (HELLO, 1)
     page = await confirm(author, outdated)
     assert "The function changed after your preview, so nothing was applied" in page_text(page)
@@ -56,7 +59,12 @@ async def test_reports_noop_or_invalid_change(author):
     for type, data, status, expected in [
         (f"{TYPE_PREFIX}invoke.sync", "{}", 200, "invoke.sync would invoke acme/hello without changing it"),
         (PROMOTE, "{}", 200, "No changes: revision 1 of acme/hello will receive all"),
-        (PROMOTE, '{"percent": 100}', 200, 'formaction="/console/events" name="as" value="fields"'),
+        (
+            PROMOTE,
+            '{"percent": 100}',
+            200,
+            'formaction="/console/events?third_party_id=acme" name="as" value="fields"',
+        ),
         (DELETE, "{", 400, "data: malformed JSON"),
         (DELETE + HOSTILE, "{}", 400, "unknown event type"),
         (ROLLBACK, '{"revision": "nine"}', 400, "nine"),
@@ -142,7 +150,11 @@ async def test_other_user_approves_by_id_prefix(ann, world):
 def editor_fields(page):
     """Return the editor's fields, as a browser would send them."""
     areas = re.findall(r'<textarea name="([^"]+)"[^>]*>\n(.*?)</textarea>', page.text, re.DOTALL)
-    return {**form_of(page, EDITOR), **{name: html.unescape(text) for name, text in areas}}
+    return {
+        **form_of(page, EDITOR),
+        "submission": uuid.uuid4().hex,
+        **{name: html.unescape(text) for name, text in areas},
+    }
 
 
 async def test_editor_diffs_against_current_revision(author, hello):
@@ -153,7 +165,7 @@ async def test_editor_diffs_against_current_revision(author, hello):
     hello.put(OTHER_CODE + f"# {HOSTILE}\n".encode(), parser="hello")
     await hello.deploy()
 
-    late = await author.post(EDITOR, data=mine)
+    late = await author.post(EDITOR, data=mine | {"submission": "later"})
 
     assert_shows(late, "while you were editing, so your changes were not deployed", "- return 2")
     assert editor_fields(late)["file:parser.py"] == mine["file:parser.py"]
@@ -208,8 +220,8 @@ async def test_rejected_new_function_keeps_form(author, hello):
         ({"name": "vat"}, "must be TENANT/NAME"),
         ({"name": "a b/c"}, "must be TENANT/NAME"),
         ({"variables": "CURRENCY"}, "'CURRENCY' has no '='"),
-        ({"schedule": "at night"}, "spec.schedules"),
-        ({"timeout": "soon"}, "spec.timeoutSeconds"),
+        ({"schedule": "at night"}, "Schedule: "),
+        ({"timeout": "soon"}, "Timeout: "),
         ({"language": "cobol"}, "allowed: python, nodejs, typescript, go"),
         ({"template": "poem"}, "unknown template 'poem'"),
     ]:
@@ -220,7 +232,7 @@ async def test_rejected_new_function_keeps_form(author, hello):
 
     await hello.send(hello.delete())
     form = {"name": "acme/hello", "language": "go", "code": load_starter("call", "go").code}
-    assert (await author.post(NEW, data=form)).url.path == HELLO
+    assert (await confirm(author, await author.post(NEW, data=form))).url.path.startswith("/console/builds/")
 
 
 async def test_invoke_form_keeps_payload(author, hello):
@@ -229,9 +241,9 @@ async def test_invoke_form_keeps_payload(author, hello):
 
     assert_shows(await author.get("/console/call?function=acme/hello"), 'name="function" value="acme/hello"')
     for function, payload, status, message in [
-        ("acme/hello", "{", 400, "payload: malformed JSON at line 1 column 2"),
+        ("acme/hello", "{", 400, "Payload: malformed JSON at line 1 column 2"),
         ("acme/nobody", "1", 404, "there is no function acme/nobody"),
-        ("", "1", 400, "namespace: missing"),
+        ("", "1", 400, "Function: missing"),
     ]:
         assert_shows(await call(payload, function), message, f"\n{payload}</textarea>", status=status)
 
@@ -248,7 +260,7 @@ async def test_invoke_form_keeps_payload(author, hello):
         hello, 422, error={"code": "RUNTIME_ERROR", "message": "no such order", "stack": "line 3"}
     )
     text = page_text(page := await call(""))
-    assert re.search('href="/console/runs/[0-9a-f]{16}"', page.text)
+    assert re.search('href="/console/runs/[0-9a-f]{16}[?]', page.text)
     assert re.search(r"no such order The function returned status 422 after [\d.]+ ms\. View failure", text)
     assert "Stack trace line 3" in text
 
@@ -274,8 +286,8 @@ async def test_event_form_previews_or_shows_errors(author):
         (soon, 400, HOSTILE, "<option selected>inline</option>", 'value="soon"', 'aria-invalid="true"'),
         (soon, 400, '<a href="#field-.spec.timeoutSeconds">spec.timeoutSeconds: "soon" is not'),
         (INLINE | {".spec.schedules": "[1,"}, 400, "[1,</textarea>", "spec.schedules: malformed JSON"),
-        ({"subject": "", ".percent": "50"}, 400, '<a href="#field-subject">namespace: missing', 'value="50"'),
-        ({"data": "{ }}"}, 400, "{ }}</textarea>", "data: malformed JSON"),
+        ({"subject": "", ".percent": "50"}, 400, '<a href="#field-subject">Function: missing', 'value="50"'),
+        ({"data": "{ }}"}, 400, "{ }}</textarea>", "Data: malformed JSON"),
         ({".percent": "50", "as": "json"}, 200, '{\n  "percent": 50\n}</textarea>'),
         ({"data": '{"percent": 60}', "as": "fields"}, 200, 'name=".percent"', 'value="60"'),
     ]:
@@ -297,14 +309,14 @@ async def test_custom_event_lists_subscribers(reader, empty):
         (
             {},
             200,
-            "Event sent The event triggers shop/prices . To view the logs: kn-lambda logs --correlation ",
+            "Event sent The event triggers shop/prices . See what happened to it , or view its logs:",
         ),
         ({"own": "order.craeted"}, 400, "(did you mean order.created?)"),
         ({"own": PROMOTE}, 400, "this is a platform event type"),
         ({"own": ""}, 400, "type"),
         ({"team": "crm"}, 400, "order.created"),
-        ({"data": "{"}, 400, "data: malformed JSON"),
+        ({"data": "{"}, 400, "Data: malformed JSON"),
     ]:
         page = await reader.post(EVENTS, data={"own": "order.created", "team": "shop", "data": "{}", **typed})
-        assert_shows(page, expected, "price.* triggers shop/labels", status=status)
+        assert_shows(page, expected, status=status)
         assert ("Event sent" in page.text) == (status == 200)

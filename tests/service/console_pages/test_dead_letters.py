@@ -78,8 +78,8 @@ async def test_invocation_and_dead_letter_share_a_row(client, world, program):
     rows = re.findall(r'<th scope="row"><a href="/console/([a-z-]+)/[^>]+>([^<]+)', page.text)[:4]
     assert [page for page, _ in rows] == ["dead-letters", "runs", "runs", "dead-letters"]
     assert [title for _, title in rows] == ["order 3", "order 2", "order 1", "invocation"]
-    assert_shows(page, "5 events in the dead-letter queue", "order 2 shop/ prices KeyError: 'vat'")
-    assert_shows(page, "order 17 The event was invalid, or the handler")
+    assert_shows(page, "5 events in the dead-letter queue", "order 2 shop/ prices e-2 KeyError: 'vat'")
+    assert_shows(page, "order 17 e-3 The event was invalid, or the handler")
     assert "parser.start" not in page.text
 
 

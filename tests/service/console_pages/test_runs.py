@@ -3,7 +3,6 @@
 import datetime
 import json
 import re
-import time
 from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 
@@ -12,8 +11,6 @@ import pytest
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.runs.record import REQUESTED, STARTED, SUCCEEDED, Entry, TriggeringEvent
-from service.console_pages import runs
-from tests.automation.tables import cases
 from tests.service.console_helpers import HOSTILE, assert_shows, follow, page_text, submit_confirmation
 from tests.service.shop_harness import PAGE, PRICES, orders, set_function_response
 
@@ -58,21 +55,16 @@ async def test_run_without_event_cannot_be_retried(mia, shopping):
         assert_shows(await mia.get(path), HOSTILE)
 
 
-@cases(
-    ("Retry all", "runs retry --all shop/prices", [7, 10451, 10467, 10489]),
-    ("Retry all 3", "Error: KeyError: 'vat'", [10451, 10467, 10489]),
-)
-async def test_retry_all_requires_confirmation(link, reported, sent, mia, shopping):
+async def test_retry_all_requires_confirmation(mia, shopping):
     shopping.fail_call(PRICES, 7, 2, 30, message="ValueError: no order 7", stack="")
-    prompt = await follow(mia, PAGE, link)
-    assert_shows(
-        prompt, f"Retry {len(sent)} failed invocations", "The events are sent to revision 2", reported
-    )
+    prompt = await follow(mia, PAGE, "Retry all")
+    assert_shows(prompt, "Retry 4 failures", "prices in the stage production of shop", "sent to revision 2")
     shopping.fail_call(PRICES, 8, 2, minutes_ago=-1)  # after the prompt
     set_function_response(shopping, 200, result={"statusCode": 200, "body": {"total": 6.49}})
 
-    assert_shows(await submit_confirmation(mia, prompt), f"{len(sent)} invocations retried")
-    assert sorted(orders(shopping)) == sent
+    assert_shows(await submit_confirmation(mia, prompt), "4 failures retried")
+    assert_shows(await submit_confirmation(mia, prompt, submission="another tab"), "0 failures retried")
+    assert sorted(orders(shopping)) == [7, 10451, 10467, 10489]
 
 
 async def test_lists_retries_that_fail_again(mia, shopping):
@@ -81,31 +73,21 @@ async def test_lists_retries_that_fail_again(mia, shopping):
 
     done = await submit_confirmation(mia, await mia.get(f"{PAGE}/retry"))
 
-    assert_shows(done, "3 invocations retried", "4 invocations failed", HOSTILE)
-    assert_shows(done, f'/console/runs/{gone}">order 7</a>: the event of this invocation is not stored')
+    assert_shows(done, "3 failures retried", "4 failed or skipped", HOSTILE)
+    assert_shows(done, f'/console/runs/{gone}?third_party_id=shop">e-7</a>: ')
 
 
-async def test_retry_all_stops_on_outage(mia, shopping, monkeypatch):
-    shopping.functions.call = call = Mock(side_effect=DependencyUnavailable("the function was not reached"))
-    monkeypatch.setattr(runs, "RETRY_CONCURRENCY", 1)
-
-    page = await submit_confirmation(mia, await mia.get(f"{PAGE}/retry"))
-
-    assert_shows(page, "Stopped early: the function was not reached. 2 invocations remain.")
-    assert call.call_count == 1
-
-
-async def test_retry_all_stops_on_timeout(mia, shopping, monkeypatch):
-    def respond_late(*arguments):
-        time.sleep(runs.RETRY_SECONDS)
-        return call(*arguments)
-
-    call, shopping.functions.call = shopping.functions.call, respond_late
-    monkeypatch.setattr(runs, "RETRY_CONCURRENCY", 1)
+async def test_retry_all_stops_on_outage_and_continues(mia, shopping):
+    call, shopping.functions.call = (
+        shopping.functions.call,
+        Mock(side_effect=DependencyUnavailable("no route")),
+    )
 
     page = await submit_confirmation(mia, await mia.get(f"{PAGE}/retry"))
 
-    assert_shows(page, "1 invocation retried", "2 invocations remain. Continue")
+    assert_shows(page, "Stopped early: no route.", "Continue")
+    shopping.functions.call = call
+    assert_shows(await submit_confirmation(mia, page), "3 failures retried")
 
 
 async def test_job_shows_progress_and_result(mia, shopping, monkeypatch):

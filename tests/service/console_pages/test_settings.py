@@ -87,7 +87,7 @@ async def test_schedule_plan_does_not_overwrite_a_concurrent_change(mia, world):
     schedules = world.describe(NIGHTLY)["configuration"]["schedules"]
     assert [entry["name"] for entry in schedules] == ["cleanup", "noon"]
     assert first.url.path == PAGE
-    assert_shows(second, "skipped")
+    assert second.url.path == PAGE
 
 
 async def test_schedule_shows_its_next_and_its_own_last_run(mia, world):
@@ -141,7 +141,8 @@ async def test_only_a_multiline_secret_keeps_its_last_line_break(mia, world, typ
 @pytest.mark.parametrize(
     ("fields", "problem"),
     [
-        ({"key": "a b", "value": "s3cret"}, "key: "),
+        ({"key": "a b", "value": "s3cret"}, "Key: "),
+        ({"key": "PORT", "value": "s3cret"}, "PORT is reserved"),
         ({"key": "A", "value": "s3cret\0"}, "NUL"),
         ({"key": "A"}, "empty"),
     ],
@@ -212,7 +213,9 @@ async def test_changes_need_the_permission_the_origin_and_a_temporary_stage(mia,
 
 
 async def test_web_function_is_invoked_with_an_http_request(mia, world):
-    world.functions.answer = FunctionResponse(status=418, headers={"x-note": HOSTILE}, body=HOSTILE.encode())
+    world.functions.answer = FunctionResponse(
+        status=418, headers={}, header_lines=[("x-note", HOSTILE)], body=HOSTILE.encode()
+    )
     assert (await follow(mia, f"/console/functions/{API}", "Invoke")).url.path == REQUEST
     assert (await follow(mia, PAGE, "Invoke")).url.path == "/console/call"
 
@@ -221,7 +224,7 @@ async def test_web_function_is_invoked_with_an_http_request(mia, world):
 
     ((name, request),) = world.functions.requested
     assert (name, request.method, request.path, request.body) == (API.name, "PUT", "/orders?id=1", b"{}")
-    assert request.headers == {"x-customer": "17", "content-type": "application/json"}
+    assert request.headers == [("x-customer", "17"), ("content-type", "application/json")]
     assert_shows(page, "418 after", HOSTILE, "curl -X PUT")
     assert "x-note" not in page.headers
     world.functions.answer = None
@@ -251,7 +254,9 @@ async def test_http_request_cannot_choose_its_destination_or_be_an_event(mia, wo
         {"path": "/a/../%5Fknative-lambda/metrics"},
         {"method": "CONNECT"},
     ):
-        assert_shows(await mia.post(REQUEST, data=fields), f'role="alert">{next(iter(fields))}: ', status=400)
+        assert_shows(
+            await mia.post(REQUEST, data=fields), f'role="alert"><p>{next(iter(fields)).title()}', status=400
+        )
     assert world.functions.requested == []
 
 
