@@ -416,8 +416,8 @@ class ImageRegistry:
         """Return all tags in the repository of functions' images."""
         raise DependencyUnavailable("this registry cannot list images")
 
-    def delete_image(self, digest: str) -> None:
-        """Delete an image and its tags from the repository of functions' images, if it exists."""
+    def delete_images(self, digests: Sequence[str]) -> Iterator[str]:
+        """Delete images of functions with their tags, and yield the digests that no longer exist."""
         raise DependencyUnavailable("this registry cannot delete images")
 
     def close(self) -> None:

@@ -13,6 +13,8 @@ user (`automation/secrets/secret_owners.py`).
 import base64
 import hashlib
 import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from components import stages
@@ -348,6 +350,28 @@ def image_uri(
     tenant = f"_{tenant_hash(third_party_id)}" if isolated else ""
     tag = f"{function.removeprefix(FUNCTION)}{tenant}-{content_hash[:_HASH_DIGITS]}"
     return f"{image_repository(registry, repository)}:{tag}"
+
+
+def select_image_tags(tags: Iterable[str], tenants: Iterable[str]) -> set[str]:
+    """Return the tags that have the hash of one of these tenants, or of one of its stages.
+
+    A stage's name is read from the start of the tag, so one that the function's name shortens is not found.
+    """
+    by_prefix = defaultdict[str, set[str]](set)
+    for tenant in tenants:
+        for limit in (_MAX_TENANT_PART_LENGTH, MAX_LABEL):
+            by_prefix[sanitize(tenant, limit)].add(tenant)
+
+    def list_hashes(name: str) -> Iterator[str]:
+        words = name.split("-")
+        for count in range(1, len(words)):
+            for tenant in by_prefix.get("-".join(words[:count]), ()):
+                for end in range(count, len(words)):
+                    yield tenant_hash(stages.join_tenant(tenant, "-".join(words[count:end])))
+
+    pattern = f"([a-z0-9-]+)_([0-9a-f]+)(?:-[0-9a-f]{{{_HASH_DIGITS}}})+"
+    matches = filter(None, map(re.compile(pattern).fullmatch, tags))
+    return {match[0] for match in matches if match[2] in list_hashes(match[1])}
 
 
 def is_own_image(tag: str, function: str) -> bool:

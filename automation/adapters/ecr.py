@@ -8,7 +8,7 @@ import contextlib
 import json
 import logging
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import IO, Any, Final
 
@@ -22,7 +22,7 @@ from automation.adapters.http.proxy import proxied_pool
 from automation.adapters.registries import RETRY, OciRegistry
 from automation.adapters.registry_client import TIMEOUT, ImageName, Repository
 from automation.errors import DependencyUnavailable
-from automation.ports import ImageRegistry
+from automation.ports import ImageRegistry, TaggedImage
 from automation.settings import AutomationSettings
 from automation.source.image_layers import PushedImage
 from components.manifests import aws_regions
@@ -41,6 +41,9 @@ _ACCESS_DENIED_CODES: Final = frozenset({"AccessDeniedException", "AccessDenied"
 _DENIED: Final[dict[str, Any]] = {}
 """Sentinel that replaces the response if read permission is denied."""
 _MAX_ERROR_CHARACTERS: Final = 256
+_MAX_LISTED: Final = 1000
+_MAX_DELETED: Final = 100
+"""ECR's limits for one request."""
 
 
 def create(settings: AutomationSettings) -> ImageRegistry:
@@ -93,6 +96,43 @@ class Ecr(ImageRegistry):
     def push_code(self, image: str, reused: str, context: IO[bytes]) -> PushedImage:
         with self._open_repository(image) as repository:
             return code_layer.push(repository, reused, image, context)
+
+    def list_tags(self) -> Mapping[str, TaggedImage]:
+        """See ImageRegistry. An index lacks its children, which ECR itself protects from deletion."""
+
+        def list_all() -> dict[str, TaggedImage]:
+            pages = self._client.get_paginator("describe_images").paginate(
+                registryId=self._account,
+                repositoryName=self._settings.repository,
+                PaginationConfig={"PageSize": _MAX_LISTED},
+            )
+            return {
+                tag: TaggedImage(image["imageDigest"], ())
+                for image in pages.search("imageDetails")
+                for tag in image.get("imageTags", ())
+            }
+
+        return self._request(self._settings.repository, list_all, set(), "ecr:DescribeImages") or {}
+
+    def delete_images(self, digests: Sequence[str]) -> Iterator[str]:
+        """See ImageRegistry. ECR lists failures in a successful response. They stop no other image."""
+        name, problems = self._settings.repository, []
+        delete = partial(self._client.batch_delete_image, registryId=self._account, repositoryName=name)
+        for start in range(0, len(digests), _MAX_DELETED):
+            ids = [{"imageDigest": digest} for digest in digests[start : start + _MAX_DELETED]]
+            response = self._request(name, partial(delete, imageIds=ids), set(), "ecr:BatchDeleteImage") or {}
+            # An image is listed once for each of its tags.
+            yield from dict.fromkeys(image["imageDigest"] for image in response.get("imageIds", ()))
+            for failure in response.get("failures", ()):
+                digest, code = failure["imageId"].get("imageDigest"), failure["failureCode"]
+                if code == "ImageNotFound":
+                    yield digest
+                elif code != "ImageReferencedByManifestList":
+                    problems.append(f"{digest}: {code}: {failure.get('failureReason')}")
+        if problems:
+            raise DependencyUnavailable(
+                f"ECR did not delete {len(problems)} of the unused images in {name}, such as {problems[0]}"
+            )
 
     @contextlib.contextmanager
     def _open_repository(self, image: str) -> Iterator[Repository]:
@@ -164,7 +204,7 @@ class Ecr(ImageRegistry):
     ) -> dict[str, Any] | None:
         """Return the response, None for an error in `ignored_codes`, or _DENIED without read permission.
 
-        `permission` is required to create a repository. If it is set, a denied request is an error.
+        If `permission` is set, a denied request is an error that names it.
         """
         try:
             return dict(call())
@@ -174,8 +214,8 @@ class Ecr(ImageRegistry):
                 return None
             if code in _ACCESS_DENIED_CODES and permission:
                 raise DependencyUnavailable(
-                    f"repository {resource} does not exist and cannot be created: grant {permission} to the "
-                    "control plane's role, or create the repository"
+                    f"ECR denied a request for repository {resource}: grant {permission} to the control "
+                    "plane's role"
                 ) from error
             if code in _ACCESS_DENIED_CODES:
                 _LOG.warning("registry lookup failed", extra={"kl_repository": resource, "kl_error": code})

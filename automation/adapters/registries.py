@@ -5,7 +5,7 @@ credentials for function images, if any, or the push credentials if the control 
 """
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import IO, Final
 
 import urllib3
@@ -85,8 +85,11 @@ class OciRegistry(ImageRegistry):
                 images[tag] = TaggedImage(digest_of(manifest.body), children)
         return images
 
-    def delete_image(self, digest: str) -> None:
-        self._repository(self._settings.repository).delete_manifest(digest)
+    def delete_images(self, digests: Sequence[str]) -> Iterator[str]:
+        repository = self._repository(self._settings.repository)
+        for digest in digests:
+            repository.delete_manifest(digest)
+            yield digest
 
     def close(self) -> None:
         self._http.clear()

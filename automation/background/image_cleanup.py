@@ -1,7 +1,8 @@
-"""Deletes the images of builds from the in-cluster registry once nothing uses them.
+"""Deletes the images of builds from ECR or the in-cluster registry once nothing uses them.
 
 Only the platform's own builds are candidates. A tag's name does not prove who pushed it, so each build's tag
 and digest are recorded in the bucket. The digest also finds an image whose tag a later build has taken.
+Images from before these records are candidates only if their tag has the hash of a deleted tenant.
 
 An image is in use if its tag or digest appears anywhere in a function's record, a pending event or a
 workload. Searching their text covers every field, including those of later releases. The sources cannot be
@@ -9,7 +10,7 @@ read at one instant, so an image must be unused in every pass for the whole grac
 read one of them deletes nothing, for any tenant: a recorded digest has no tenant, and an operator can deploy
 one tenant's image for another.
 
-Deletion removes only the manifest. `components.manifests.registry_garbage` frees the layers.
+In the cluster, deletion removes only the manifest. `components.manifests.registry_garbage` frees the layers.
 """
 
 import datetime
@@ -25,6 +26,8 @@ from automation.periodic.periodic_tasks import ShouldStop
 from automation.plans.pending_plan_index import PendingPlanIndex
 from automation.ports import DeploymentEngine, ImageRegistry, Json, ObjectStore
 from automation.quotas.stage_expiries import Expiries
+from automation.quotas.tenant_records import TenantRecords
+from components import naming
 
 _DIGEST_PREFIX: Final = "sha256:"
 _LOG: Final = logging.getLogger(__name__)
@@ -55,6 +58,7 @@ class ImageCleanup:
         plans: PendingPlanIndex,
         workloads: Workloads,
         stage_expiries: Expiries,
+        tenants: TenantRecords,
         clock: Callable[[], datetime.datetime],
     ) -> None:
         self._grace_period = grace_period
@@ -66,12 +70,15 @@ class ImageCleanup:
         self._plans = plans
         self._workloads = workloads
         self._stage_expiries = stage_expiries
+        self._tenants = tenants
         self._clock = clock
 
     def run_once(self, should_stop: ShouldStop = lambda: False) -> int:
         """Delete the images whose grace period is over. Return their number. Raises DependencyUnavailable."""
         # The candidates are listed before their users, so an image that is pushed meanwhile is no candidate.
         own, tags = self._own_images.list_all(), self._registry.list_tags()
+        self._own_images.add(of_deleted_tenants := self._find_of_deleted_tenants(tags.keys() - own))
+        own |= of_deleted_tenants
         digests = {tags[tag].digest for tag in own & tags.keys()} | set(filter(_is_digest, own))
         used, references = set[str](), own | digests
         for text, built in self._read_users():
@@ -83,15 +90,20 @@ class ImageCleanup:
             if tag in used or tag not in own:
                 used |= {image.digest, *image.children}
 
-        expired = self._start_grace_periods(digests - used)
-        for digest in expired:
-            self._registry.delete_image(digest)
+        deleted = set[str]()
+        for digest in self._registry.delete_images(self._start_grace_periods(digests - used)):
             _LOG.info("deleted unused image", extra={"kl_image": digest})
             self._own_images.forget(digest)
-        remaining_tags = {tag for tag, image in tags.items() if image.digest not in expired}
+            deleted.add(digest)
+        remaining_tags = {tag for tag, image in tags.items() if image.digest not in deleted}
         for reference in sorted(own - used - remaining_tags - digests):
             self._own_images.forget(reference)
-        return len(expired)
+        return len(deleted)
+
+    def _find_of_deleted_tenants(self, tags: Set[str]) -> set[str]:
+        self._tenants.reload()
+        deleted = [tenant for tenant, record in self._tenants.cached.items() if record.is_gone]
+        return naming.select_image_tags(tags, deleted)
 
     def _read_users(self) -> Iterator[tuple[str, Set[str]]]:
         """Yield each text that can keep an image, with the images that it proves to be the platform's."""

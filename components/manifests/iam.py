@@ -138,6 +138,7 @@ def service_policy(places: Places) -> Manifest:
             _allow("MakeRepositories", ["ecr:CreateRepository", "ecr:PutLifecyclePolicy"], managed),
             *_allow_key_via(cloud.host("ecr"), "EncryptRepositories", grants, repositories),
             _allow("ReadImageCommands", _PULL, functions),
+            _allow("DeleteUnusedImages", ["ecr:BatchDeleteImage"], _arns(cloud, repositories.functions)),
             *([_allow("PushImages", _PUSH, pushed)] if pushed else []),
             _allow_ecr_login(),
         ]

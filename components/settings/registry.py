@@ -93,11 +93,11 @@ class RegistrySettings(Group):
     Type: list of `host[:port]`.
     """
     unused_image_minutes: int = setting(
-        values.within(0, 525_600), 0, variable="REGISTRY_UNUSED_IMAGE_MINUTES"
+        values.within(0, 525_600), 0, variable="REGISTRY_UNUSED_IMAGE_MINUTES", derived=lambda *_: 1440
     )
-    """In-cluster registry only. Minutes after which the image of a build is deleted if nothing uses it.
+    """ECR and the in-cluster registry only. Minutes after which a build's unused image is deleted.
 
-    0 keeps all images and cached layers. Other registries ignore the key.
+    0 keeps all images, and the in-cluster registry's cached layers.
 
     Default: `1440`.
     """
@@ -112,7 +112,7 @@ class RegistrySettings(Group):
     """ECR only. Days after the push until function images are deleted.
 
     0 means never. ECR also deletes images that are in use, and such a function cannot start on a new node.
-    Prefer to delete only unused images.
+    Prefer `registryUnusedImageMinutes`.
     """
     cache_days: int = setting(values.within(1, 3650), 3, variable="ECR_CACHE_DAYS")
     """ECR only. Days after the push until cached layers are deleted."""

@@ -179,7 +179,7 @@ class PlatformSettings(Group):
         result = super().variables()
         for name in GROUPS:
             result |= getattr(self, name).variables()
-        if not self.runs_registry:
+        if not (self.runs_registry or self.registry.provider == ECR):  # Others' repositories may be shared.
             result |= to_variables(RegistrySettings, unused_image_minutes="")
         if self.storage.provider == AWS:
             result |= to_variables(StorageSettings, expiry="")

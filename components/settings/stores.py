@@ -70,7 +70,6 @@ def derive_store_keys(texts: Mapping[str, str]) -> dict[str, str]:
         "registryAddress": f"localhost:{port if port.isdecimal() else _NODE_PORT}",
         "registryPushAddress": manifests.registry_address(namespace),
         "registryInsecure": "true",
-        "registryUnusedImageMinutes": "1440",
     }
     size = texts.get("storesVolumeGib", "")
     volume_mib = 1024 * (int(size) if size.isdecimal() else StoresSettings.stores_volume_gib)

@@ -184,7 +184,9 @@ def test_role_allows_the_registry_requests_of_the_control_plane(evaluator, regis
         adapter.is_tag_taken(image)
         adapter.find(f"{ECR}/acme/shop:v1")
         assert adapter.read_command(f"{image}@{digest}") == ("serve",)
+        assert (adapter.list_tags(), list(adapter.delete_images([digest]))) == ({}, [digest])
     assert {
+        ("ecr:BatchDeleteImage", REPOSITORY + FUNCTIONS),
         ("ecr:DescribeImages", f"{REPOSITORY}acme/shop"),
         ("ecr:PutLifecyclePolicy", REPOSITORY + CACHE),
     } < permissions
@@ -220,9 +222,11 @@ FORBIDDEN = {
         ("s3:PutObject", f"{S3}{SOURCE}/global/parser/p/parser.py"),
         ("s3:DeleteObject", f"{S3}{SOURCE}/global/parser/app"),
         ("ecr:BatchGetImage", f"{REPOSITORY}acme/shop"),
-        ("ecr:BatchDeleteImage", REPOSITORY + FUNCTIONS),
+        ("ecr:BatchDeleteImage", f"{REPOSITORY}acme/shop"),
+        ("ecr:BatchDeleteImage", REPOSITORY + naming.service_repository("prd")),
     },
     "build": {
+        ("ecr:BatchDeleteImage", REPOSITORY + FUNCTIONS),
         ("s3:GetObject", f"{S3}{STATE}/code/fn-acme-app"),
         ("s3:ListBucket", S3 + CONTEXT),
         ("ecr:PutImage", REPOSITORY + naming.service_repository("prd")),

@@ -106,6 +106,8 @@ def configure(**keys):
 
 
 def test_only_stacks_with_their_own_registry_delete_images():
+    on_aws = PlatformSettings.parse({"environment": "dev", "awsAccountId": "123456789012"})
+    assert on_aws.variables()["REGISTRY_UNUSED_IMAGE_MINUTES"] == "1440"
     assert configure()[1] == "1440"
     container, minutes = configure(registryUnusedImageMinutes="0")
     assert ("command" in container, minutes) == (False, "")

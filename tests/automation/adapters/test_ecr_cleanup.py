@@ -1,0 +1,106 @@
+"""Deletion of unused images from an emulated ECR."""
+
+import contextlib
+import gzip
+import itertools
+import json
+
+import pytest
+
+from automation.adapters import ecr
+from automation.assembly import create_image_cleanup
+from automation.errors import DependencyUnavailable
+from automation.quotas.tenant_records import State
+from components import naming
+from components.settings.registry import RegistrySettings
+from tests.automation.adapters.test_ecr import DENIED, REGISTRY, address, between, cloud
+from tests.automation.background.test_image_cleanup import CleanupWorld, Workloads
+from tests.automation.conftest import World
+from tests.image_registry import MANIFEST
+
+__all__ = ["address", "between", "cloud"]
+
+
+class EcrWorld(CleanupWorld):
+    def __init__(self, folder, *, cloud):
+        options = RegistrySettings(unused_image_minutes=60)
+        World.__init__(self, folder / "state", registry=REGISTRY, registry_options=options)
+        self.cloud, self.workloads, self._layers = cloud, Workloads(), itertools.count()
+        cloud.create_repository(repositoryName=self.settings.repository)
+
+    def push(self, tag):
+        layers = [{"size": 1, "digest": f"{tag}-{next(self._layers)}"}]  # moto hashes only these
+        manifest = json.dumps({"schemaVersion": 2, "mediaType": MANIFEST, "layers": layers})
+        pushed = self.cloud.put_image(
+            repositoryName=self.settings.repository, imageManifest=manifest, imageTag=tag
+        )
+        return pushed["image"]["imageId"]["imageDigest"]
+
+    def run_pass(self, minutes=0):
+        self.clock.forward(minutes=minutes)
+        with contextlib.closing(ecr.create(self.settings)) as images:
+            return create_image_cleanup(self.connect(images=images, workloads=self.workloads)).run_once()
+
+    def list_digests(self):
+        images = self.cloud.describe_images(repositoryName=self.settings.repository)["imageDetails"]
+        return {image["imageDigest"] for image in images}
+
+
+@pytest.fixture
+def world(make_world, cloud):
+    return make_world(EcrWorld, cloud=cloud)
+
+
+def name_tag(tenant_id, function="parser"):
+    name = naming.function_name(tenant_id, function)
+    return naming.image_uri("r", "r", tenant_id, name, "0123abcd", isolated=True).rpartition(":")[2]
+
+
+async def test_deletes_only_unused_builds(world):
+    unused, foreign = world.build_and_remove(), world.push(name_tag("tp1"))
+    used = {world.build("return 1"), world.build("return 2")}
+    world.clock.forward(hours=25)
+
+    assert unused in world.list_digests()
+    assert (world.clean(), world.list_digests()) == (1, {*used, foreign})
+
+
+async def test_deletes_the_unrecorded_images_of_a_deleted_tenant(world):
+    deleted = ["acme", "acme..test", "acme..pr-7", "Big-Corp", "averyveryverylongtenant"]
+    for tenant_id, number in itertools.product(deleted, range(21)):  # more than one request can delete
+        world.push(name_tag(tenant_id, f"f{number}"))
+    others = ["acme-test", "acme2", "big-corp", "globex..acme"]
+    kept = {*map(world.push, map(name_tag, others)), world.push("acme-parser-0123abcd")}
+    records = {tenant: {"state": State.DELETED} for tenant in deleted if ".." not in tenant}
+    records |= {"acme2": {"state": State.SUSPENDED}, "acme-test": {"state": State.DELETING}}
+    world.objects.put(naming.TENANTS, gzip.compress(json.dumps(records).encode()), "application/json")
+
+    assert (world.clean(), world.list_digests()) == (105, kept)
+    assert list(world.objects.keys("builds/own-images/")) == []
+
+
+def test_failures_inside_a_successful_response(between, closed, world):
+    codes = ["KmsError", "ImageNotFound", "ImageReferencedByManifestList"]
+    failures = [
+        {"imageId": {"imageDigest": code}, "failureCode": code, "failureReason": "x"} for code in codes
+    ]
+    deleted = [{"imageDigest": "done", "imageTag": tag} for tag in "ab"]
+    body = json.dumps({"imageIds": deleted, "failures": failures}).encode()
+    between.fail("POST", "/", between.respond_with(200, body))
+    gone = []
+
+    with pytest.raises(DependencyUnavailable, match=r"did not delete 1 of .* KmsError"):
+        gone.extend(closed(ecr.create(world.settings)).delete_images(["done", *codes]))
+
+    assert gone == ["done", "ImageNotFound"]
+
+
+async def test_denied_listing_is_no_empty_repository(between, world):
+    world.build_and_remove()
+    recorded = list(world.objects.keys("builds/own-images/"))
+    between.fail("POST", "/", between.respond_with(400, DENIED))
+
+    with pytest.raises(DependencyUnavailable, match="grant ecr:DescribeImages"):
+        world.run_pass()
+
+    assert list(world.objects.keys("builds/own-images/")) == recorded != []
