@@ -17,7 +17,7 @@ from automation.functions import serialization
 from automation.functions.plan_model import Step
 from automation.functions.state import FunctionState
 from automation.source.code import Code
-from automation.source.image_layers import NotReplaceable, PushedImage
+from automation.source.image_layers import ImageConfig, NotReplaceable, PushedImage
 from components import naming
 from components.declarations import Program
 from monitor.events import Message
@@ -401,8 +401,8 @@ class ImageRegistry:
         pushed = self.find(image)
         return None if pushed is None else bool(pushed.digest)
 
-    def read_command(self, image: str) -> tuple[str, ...] | None:
-        """Return the ENTRYPOINT and CMD of an image that is named by digest. None means unknown."""
+    def read_config(self, image: str) -> ImageConfig | None:
+        """Return an image's command and architecture. None means unknown, as for `find`."""
         return None
 
     def push_code(self, image: str, reused: str, context: IO[bytes]) -> PushedImage:

@@ -188,11 +188,6 @@ def service_image(args: PlatformSettings, namespace: pulumi.Output[str]) -> Serv
     )
 
 
-def _select_image_architecture(args: PlatformSettings) -> str:
-    """Return the only architecture on which the control plane's image runs, or "" if that is not known."""
-    return args.functions.architecture if args.service.builds_image else ""
-
-
 def _service_base_image(args: PlatformSettings) -> str:
     return args.service.image_base or mirrored(BASE_IMAGE, args.installation.image_mirror)
 
@@ -258,7 +253,6 @@ def service(
         environment=args.environment,
         capacity=capacity,
         image=args.service_image,
-        architecture=_select_image_architecture(args),
         priority_class=args.priority_class,
         wait_for_ready=args.installation.wait_for_ready,
         broker_name=naming.broker_name(args.environment),
@@ -437,7 +431,6 @@ def _amqp_program(
         "namespace_name": args.namespace,
         "environment": args.environment,
         "image": args.service_image,
-        "architecture": _select_image_architecture(args),
         "priority_class": args.priority_class,
         "wait_for_ready": args.installation.wait_for_ready,
         "replicas": capacity.dead_letter_pods,

@@ -12,8 +12,9 @@ from components.kubernetes_objects import BaseComponent, annotation, kubernetes_
 from components.manifests import service_image as manifests
 from components.manifests.inputs import derive
 from components.manifests.metadata import Manifest
-from components.manifests.service_image import DIGEST_ANNOTATION, ServiceImageArgs
+from components.manifests.service_image import ServiceImageArgs
 from components.version import VERSION
+from kn_common.monitor_variables import ARCHITECTURE_ANNOTATION, DIGEST_ANNOTATION
 
 if TYPE_CHECKING:
     from kn_common.kubernetes_client.rest import Client
@@ -26,6 +27,8 @@ class ServiceImage(BaseComponent):
 
     image: pulumi.Output[str]
     """The image with its digest, known after the build. A preview of a new build has only the tag."""
+    architecture: pulumi.Output[str]
+    """The image's CPU architecture. It is empty before the build, unless the arguments have it."""
 
     def __init__(self, name: str, args: ServiceImageArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("ServiceImage", name, opts)
@@ -48,7 +51,10 @@ class ServiceImage(BaseComponent):
             parent=self, depends_on=[*parts, *(self._awaited or ())], delete_before_replace=True, hooks=hooks
         )
         job = kubernetes_object(f"{name}-job", manifests.job(args, job_name, tagged, part_names), options)
-        self._finish(image=derive(_add_digest, tagged, metadata_of(job)))
+        built_for = derive(lambda metadata: _read_result(metadata, ARCHITECTURE_ANNOTATION), metadata_of(job))
+        self._finish(
+            image=derive(_add_digest, tagged, metadata_of(job)), architecture=args.architecture or built_for
+        )
 
     def _create_upload_hook(self, name: str, config_maps: Sequence[Manifest]) -> pulumi.ResourceHook:
         """Return the Job's hook that fills the ConfigMaps.
@@ -74,7 +80,11 @@ class ServiceImage(BaseComponent):
         return {**config_map, "immutable": None, "binaryData": content}
 
 
+def _read_result(metadata: Any, key: str) -> str:
+    """There is none if the Job has not run, as in a preview or while the stack is destroyed."""
+    return annotation({"metadata": metadata or {}}, key) or ""
+
+
 def _add_digest(image: str, metadata: Any) -> str:
-    """There is no digest if the Job has not run, as in a preview or while the stack is destroyed."""
-    digest = annotation({"metadata": metadata or {}}, DIGEST_ANNOTATION)
+    digest = _read_result(metadata, DIGEST_ANNOTATION)
     return f"{image}@{digest}" if digest else image

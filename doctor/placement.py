@@ -23,7 +23,7 @@ def check_placement(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator
     """Check Knative's feature flags, the RuntimeClasses, and the nodes of each placement."""
     tenants = TenantSettings(placement=read_service_variable(manifests, "TENANT_PLACEMENT"))
     architecture = read_service_variable(manifests, "FUNCTION_ARCHITECTURE")
-    pod_fields = {*tenants.function_pod_fields, *ANYWHERE.pod_fields(architecture)}
+    pod_fields = {*tenants.function_pod_fields, "nodeSelector"}
     if read_service_variable(manifests, "TENANT_FAILOVER_SECONDS"):
         pod_fields.add("tolerations")
     findings = list(_check_flags(cluster, manifests, sorted(pod_fields)))
@@ -55,7 +55,7 @@ def _check_flags(
 ) -> Iterator[Finding]:
     """Check the flags of a Knative that the stack does not configure itself."""
     policy = find_manifest(manifests, "NetworkPolicy", FUNCTIONS_POLICY)
-    if not pod_fields or policy is None or any(found["kind"] == "KnativeServing" for found in manifests):
+    if policy is None or any(found["kind"] == "KnativeServing" for found in manifests):
         return
     namespace = allowed_peers(policy)[0][0]
     features = knative_config.read_config(cluster, namespace).get("features", {})

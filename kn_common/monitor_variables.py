@@ -7,9 +7,14 @@ import contextlib
 from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
+from typing import Final
 from urllib.parse import urlsplit
 
 from kn_common.variables import setting
+
+DIGEST_ANNOTATION: Final = "build.notifi.network/image-digest"
+ARCHITECTURE_ANNOTATION: Final = "build.notifi.network/image-architecture"
+"""The result of the Job that builds the control plane's image."""
 
 
 def _text(text: str) -> str:

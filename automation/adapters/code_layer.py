@@ -11,7 +11,6 @@ control plane falls back to a full build. It has few imports because it starts f
 import datetime
 import json
 import os
-import platform
 import sys
 import tarfile
 import tempfile
@@ -32,20 +31,26 @@ from automation.source.image_layers import (
     NotReplaceable,
     PushedImage,
 )
+from kn_common.architecture import OWN_ARCHITECTURE
 from kn_common.job_variables import BUILDER_OUTPUT, DIGEST_FILE
 
 _SPOOL_BYTES: Final = 8 * 1024 * 1024
-_ARCHITECTURE: Final = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
-"""The OCI name of this node's architecture, which Go compiles for."""
 
 
 def push(
-    repository: Repository, reused: str, image: str, context: IO[bytes], program: Path | None = None
+    repository: Repository,
+    reused: str,
+    image: str,
+    context: IO[bytes],
+    program: Path | None = None,
+    *,
+    architecture: str = "",
 ) -> PushedImage:
     """Push `reused` as `image`, with the build context's code as its last layer.
 
-    `program` is the binary compiled from this code, and replaces the one in the image. Raises NotReplaceable
-    and DependencyUnavailable.
+    `program` is the binary compiled from this code, and replaces the one in the image. The image must have
+    `architecture`, or else that of this node, because the cluster may no longer have nodes of another. Raises
+    NotReplaceable and DependencyUnavailable.
     """
     manifest = repository.manifest(ImageName.parse(reused).digest)
     if manifest is None:
@@ -60,10 +65,9 @@ def push(
             if location.program
             else "the image contains no compiled binary"
         )
-    if program and config.get("architecture", _ARCHITECTURE) != _ARCHITECTURE:
-        raise DependencyUnavailable(
-            f"the image was built for {config['architecture']}, but this node is {_ARCHITECTURE}"
-        )
+    needed = architecture or OWN_ARCHITECTURE
+    if config.get("architecture", needed) != needed:
+        raise DependencyUnavailable(f"the image was built for {config['architecture']}, and not for {needed}")
     mtime = int(now.timestamp())
     new_layers = {
         location.layer: _push_layer(
@@ -76,9 +80,8 @@ def push(
     new_config = image_layers.config_with_layers(config, new_layers, now.isoformat().replace("+00:00", "Z"))
     new_manifest = image_layers.manifest_with_layers(manifest, new_layers, repository.push_config(new_config))
     size = sum(int(descriptor["size"]) for descriptor in (new_manifest["config"], *new_manifest["layers"]))
-    return PushedImage(
-        digest=repository.push_manifest(ImageName.parse(image).tag, new_manifest), image_bytes=size
-    )
+    digest = repository.push_manifest(ImageName.parse(image).tag, new_manifest)
+    return PushedImage(digest=digest, image_bytes=size, architecture=config.get("architecture", ""))
 
 
 def _push_layer(repository: Repository, write_layer: Callable[[IO[bytes]], Layer]) -> Layer:

@@ -24,7 +24,7 @@ from automation.adapters.registry_client import TIMEOUT, ImageName, Repository
 from automation.errors import DependencyUnavailable
 from automation.ports import ImageRegistry, TaggedImage
 from automation.settings import AutomationSettings
-from automation.source.image_layers import PushedImage
+from automation.source.image_layers import ImageConfig, PushedImage
 from components.manifests import aws_regions
 from components.manifests import ecr_lifecycle as manifests
 from components.manifests.aws_regions import Cloud
@@ -89,13 +89,18 @@ class Ecr(ImageRegistry):
         (detail,) = response["imageDetails"] if response else ({},)
         return PushedImage(digest=detail.get("imageDigest", ""), image_bytes=detail.get("imageSizeInBytes"))
 
-    def read_command(self, image: str) -> tuple[str, ...] | None:
+    def read_config(self, image: str) -> ImageConfig | None:
+        host, _, tag, digest = ImageName.parse(image)
+        if self._settings.environment == "local" or host != self._settings.registry:
+            return None
         with self._open_repository(image) as repository:
-            return repository.read_command(ImageName.parse(image).digest)
+            return repository.read_config(digest or tag or "latest")
 
     def push_code(self, image: str, reused: str, context: IO[bytes]) -> PushedImage:
         with self._open_repository(image) as repository:
-            return code_layer.push(repository, reused, image, context)
+            return code_layer.push(
+                repository, reused, image, context, architecture=self._settings.functions.architecture
+            )
 
     def list_tags(self) -> Mapping[str, TaggedImage]:
         """See ImageRegistry. An index lacks its children, which ECR itself protects from deletion."""

@@ -18,7 +18,7 @@ from automation.adapters.registry_credentials import read_docker_auth
 from automation.errors import DependencyUnavailable
 from automation.ports import ImageRegistry, TaggedImage
 from automation.settings import AutomationSettings
-from automation.source.image_layers import PushedImage, digest_of
+from automation.source.image_layers import ImageConfig, PushedImage, digest_of
 
 _LOG: Final = logging.getLogger(__name__)
 
@@ -70,12 +70,17 @@ class OciRegistry(ImageRegistry):
             )
             return None
 
-    def read_command(self, image: str) -> tuple[str, ...] | None:
-        _, repository, _, digest = ImageName.parse(image)
-        return self._repository(repository).read_command(digest)
+    def read_config(self, image: str) -> ImageConfig | None:
+        host, repository, tag, digest = ImageName.parse(image)
+        if self._settings.environment == "local" or host != self._settings.registry:
+            return None
+        return self._repository(repository).read_config(digest or tag or "latest")
 
     def push_code(self, image: str, reused: str, context: IO[bytes]) -> PushedImage:
-        return code_layer.push(self._repository(ImageName.parse(image).repository), reused, image, context)
+        repository = self._repository(ImageName.parse(image).repository)
+        return code_layer.push(
+            repository, reused, image, context, architecture=self._settings.functions.architecture
+        )
 
     def list_tags(self) -> Mapping[str, TaggedImage]:
         repository, images = self._repository(self._settings.repository), {}

@@ -14,7 +14,8 @@ import urllib3
 from urllib3.exceptions import HTTPError
 
 from automation.errors import DependencyUnavailable
-from automation.source.image_layers import PushedImage, digest_of
+from automation.source.image_layers import ImageConfig, PushedImage, digest_of
+from kn_common.architecture import ARCHITECTURES
 
 MANIFEST_TYPES: Final = (
     "application/vnd.oci.image.manifest.v1+json",
@@ -131,14 +132,17 @@ class Repository:
         """Return the configuration of an image. Raises DependencyUnavailable."""
         return _parse_json(self._request("GET", f"blobs/{manifest['config']['digest']}"), (200,))
 
-    def read_command(self, digest: str) -> tuple[str, ...] | None:
-        """Return an image's ENTRYPOINT and CMD, or None if access is denied. Raises DependencyUnavailable."""
+    def read_config(self, reference: str) -> ImageConfig | None:
+        """Return an image's configuration, or None if access is denied. Raises DependencyUnavailable."""
         try:
-            manifest = self.manifest(digest)
-            config = (manifest and "config" in manifest and self.config(manifest).get("config")) or {}
+            manifest = self.raw_manifest(reference)
+            config = self.config(manifest.fields) if manifest and "config" in manifest.fields else {}
         except RegistryAccessDenied:
             return None
-        return tuple(str(word) for name in ("Entrypoint", "Cmd") for word in config.get(name) or ())
+        process = config.get("config") or {}
+        command = tuple(str(word) for name in ("Entrypoint", "Cmd") for word in process.get(name) or ())
+        architecture = config.get("architecture")
+        return ImageConfig(command, architecture if architecture in ARCHITECTURES else "")
 
     def has_blob(self, digest: str) -> bool:
         """Return whether a blob exists. Raises DependencyUnavailable."""

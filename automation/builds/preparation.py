@@ -385,7 +385,8 @@ def _base_layers_hash(context: build_context.BuildContext, settings: AutomationS
     """Hash everything that determines an image except its code. Empty if it cannot be reused."""
     if not (context.base_layers_hash and settings.reuses_images):
         return ""
-    build_settings = settings.build.executor_image, settings.functions.architecture, settings.image_repository
+    architecture = settings.functions.architecture or settings.monitor_architecture
+    build_settings = settings.build.executor_image, architecture, settings.image_repository
     # Images from before the isolation may have layers that another tenant put into the shared cache.
     isolation = ("isolated",) if settings.tenants.isolation else ()
     prefix = COMPILED_HASH_PREFIX if context.base_layers_hash.startswith(COMPILED_HASH_PREFIX) else ""

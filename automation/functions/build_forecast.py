@@ -42,5 +42,12 @@ def with_build_completed(
         image_digest=pushed.digest if pushed else None,
         image_bytes=pushed.image_bytes if pushed else None,
     )
-    completion = replace(request, event=result, build=None, superseded=(), build_queue=None)
+    completion = replace(
+        request,
+        event=result,
+        build=None,
+        superseded=(),
+        build_queue=None,
+        image_architecture=pushed.architecture if pushed else "",
+    )
     return decide(state, completion, now)[0], result

@@ -170,7 +170,7 @@ def _roll_out(transition: Transition, build: Build) -> Decision:
         pod_events=(),
     )
     deployment = Deployment(
-        image=_image_by_digest(build.image, build.digest),
+        image=image_by_digest(build.image, build.digest),
         content_hash=build.content_hash,
         build_id=build.build_id,
         handler=build.handler,
@@ -183,7 +183,7 @@ def _roll_out(transition: Transition, build: Build) -> Decision:
         spec=build.spec,
         restored=build.restores,
         origin=_origin(build, transition.state.reuse),
-        architecture=build.architecture,
+        architecture=transition.request.image_architecture or build.architecture,
         scan=build.scan and replace(build.scan, findings=()),
         reason=_reason(transition.state, build),
     )
@@ -208,7 +208,7 @@ def _adopt_prebuilt_image(transition: Transition, event: BuildComplete) -> Decis
         return replies.outdated(transition.state, event.meta)
     reject_unscanned_image(transition.request.scan_policy, event.scan, event.image_uri)
     handler = state.deployment.handler if state.deployment else DEFAULT_HANDLER
-    image = _image_by_digest(event.image_uri, event.image_digest)
+    image = image_by_digest(event.image_uri, event.image_digest)
     spec = spec_changes.base_spec(state, transition.request)
     deployment = prebuilt_deployment(transition, image, handler, spec)
     state = replace(state, desired_at=transition.time)
@@ -228,7 +228,7 @@ def prebuilt_deployment(transition: Transition, image: str, handler: str, spec: 
         deployed_at=transition.now,
         spec=spec,
         origin=Origin(event_id=transition.meta.id, event_source=transition.meta.source),
-        architecture=transition.request.architecture,
+        architecture=transition.request.image_architecture or transition.request.required_architecture,
         reason=transition.reason,
     )
 
@@ -244,7 +244,7 @@ def _origin(build: Build, reuse: ImageReuse | None) -> Origin | None:
     )
 
 
-def _image_by_digest(image: str, digest: str | None) -> str:
+def image_by_digest(image: str, digest: str | None) -> str:
     """Return the image reference by digest, or by tag if no digest was reported."""
     name = image.partition("@")[0]
     if not digest:

@@ -122,7 +122,8 @@ def start_build(transition: Transition) -> Decision:
         )
         make_reply = replies.queued if joined.is_queued else replies.started
         return transition.commit(state, make_reply(state.function, joined, joined=True))
-    if running and running.content_hash == prepared.content_hash and not event.force:
+    is_current = running and request.required_architecture in ("", running.architecture)
+    if running and is_current and running.content_hash == prepared.content_hash and not event.force:
         unchanged = replace(state, build=supersede(build, transition.now))
         return reconfigure(transition, unchanged, spec, prepared.handler)
     build = _new_build(transition, prepared, spec)

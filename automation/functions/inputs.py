@@ -129,7 +129,11 @@ class EventInput:
     scan_policy: ScanSettings = ALLOW_ALL
     """Policy that decides which images the environment rolls out."""
     architecture: str = ""
-    """CPU architecture of the environment's function nodes. Empty means any."""
+    """CPU architecture for which the environment builds. Empty means that of the build's node."""
+    required_architecture: str = ""
+    """The architecture that the operator has chosen. Code that runs on another one is built again."""
+    image_architecture: str = ""
+    """CPU architecture of the image that the event names. Empty if it is unknown."""
     requested_by: str = ""
     """The original sender, if this event approves a pending plan. Otherwise empty."""
     awaited: frozenset[int] = frozenset()

@@ -145,10 +145,12 @@ def is_upgrade_only(before: FunctionState, after_build: FunctionState, code: Cod
         return False
     # The earliest releases recorded no runtime.
     same_runtime = old.spec.runtime in ("", new.spec.runtime)
-    settings = [
-        (deployment.configuration, deployment.handler, deployment.architecture) for deployment in (old, new)
-    ]
-    return same_runtime and settings[0] == settings[1]
+    same_architecture = new.architecture in ("", old.architecture)  # It may be unknown before the build.
+    return (
+        same_runtime
+        and same_architecture
+        and (old.configuration, old.handler) == (new.configuration, new.handler)
+    )
 
 
 def _describe_changed_defaults(plan: Plan, old: Configuration, new: Configuration) -> Iterator[str]:

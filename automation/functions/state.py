@@ -292,7 +292,7 @@ class Deployment:
     origin: Origin | None = None
     """Origin of the image, or None if an older version recorded the deployment."""
     architecture: str = ""
-    """CPU architecture of the function's nodes. Empty means any."""
+    """CPU architecture of the image, and so of the function's nodes. Empty means any."""
     scan: Scan | None = None
     """The result of the build's scan, without the findings. None if there was none, or it is unknown."""
     promoted_from: StageRevision | None = None

@@ -164,6 +164,17 @@ class PushedImage:
     digest: str
     image_bytes: int | None
     """Compressed size, or None if it is unknown."""
+    architecture: str = ""
+    """Set only by a push."""
+
+
+class ImageConfig(NamedTuple):
+    """What an image's configuration says about how it runs."""
+
+    command: tuple[str, ...] = ()
+    """Its ENTRYPOINT and CMD."""
+    architecture: str = ""
+    """Empty for an index, which has an image for each of its architectures."""
 
 
 def write_code_layer(context: IO[bytes], folder: str, mtime: int, file: IO[bytes]) -> Layer:

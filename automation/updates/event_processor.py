@@ -85,7 +85,7 @@ from automation.ports import (
 )
 from automation.rollouts import public_probe
 from automation.settings import AutomationSettings
-from automation.source.image_layers import NotReplaceable, PushedImage
+from automation.source.image_layers import ImageConfig, NotReplaceable, PushedImage
 from automation.updates.collaborators import Collaborators, Proposal
 from components import naming
 from monitor.failures import Reason
@@ -320,7 +320,9 @@ def _enrich_request(
         event = _pin_image_digest(event, deps.images)
     if isinstance(event, BuildComplete):
         state, event = _verify_build_result(state, event, deps.images, settings)
-        event = _with_image_command(event, state, deps.images)
+    config = _read_image_config(event, state, deps.images)
+    if isinstance(event, BuildComplete):
+        event = _with_image_command(event, state, config)
     if meta.plan_id:  # the approved plan is no longer pending
         state = replace(state, pending_approval=None)
     promoted = deps.policies.read_promotion(event) if isinstance(event, FunctionDeploy) else None
@@ -337,7 +339,10 @@ def _enrich_request(
         waits=meta.dry_run and queue is not None,
         policy=settings.rollout,
         scan_policy=settings.scans,
-        architecture=settings.functions.architecture,
+        # A build's pod also runs the monitor, whose image may have only one architecture.
+        architecture=settings.functions.architecture or settings.monitor_architecture,
+        required_architecture=settings.functions.architecture,
+        image_architecture=config.architecture if config else "",
         requested_by=pending_approval.by
         if pending_approval and pending_approval.plan_id == meta.plan_id
         else "",
@@ -433,17 +438,29 @@ def _verify_build_result(
     return state, replace(event, image_digest=pushed.digest, image_bytes=size)
 
 
+def _read_image_config(
+    event: FunctionEvent, state: FunctionState, images: ImageRegistry
+) -> ImageConfig | None:
+    """Return the configuration of the image that an event would roll out. Raises DependencyUnavailable."""
+    if isinstance(event, BuildComplete):
+        build = build_results.awaited_build(state, event)
+        if build or not build_results.names_build(event):
+            image = build.image if build else event.image_uri
+            return images.read_config(build_results.image_by_digest(image, event.image_digest))
+    return images.read_config(event.image) if isinstance(event, FunctionDeploy) and event.image else None
+
+
 def _with_image_command(
-    event: BuildComplete, state: FunctionState, images: ImageRegistry
+    event: BuildComplete, state: FunctionState, config: ImageConfig | None
 ) -> BuildComplete | BuildFailed:
     """Add the command that a build's proxy must start, or turn the result into a failure if there is none.
 
-    A base image may define the command, so only the built image has it. Raises DependencyUnavailable.
+    A base image may define the command, so only the built image has it.
     """
     build = build_results.awaited_build(state, event)
     if build is None or build.proxy is None or build.proxy.program:
         return event
-    command = images.read_command(f"{build.image}@{event.image_digest}") if event.image_digest else None
+    command = config.command if config and event.image_digest else None
     if command and sum(map(len, command)) + len(command) <= _MAX_COMMAND_CHARACTERS:
         return replace(event, image_command=command)
     message = (

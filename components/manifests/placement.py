@@ -1,8 +1,9 @@
 """The pod fields that select a pod's nodes and its container runtime."""
 
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Any, Final
 
+from components.manifests.inputs import derive
 from components.manifests.metadata import Manifest
 
 ARCHITECTURE_LABEL: Final = "kubernetes.io/arch"
@@ -47,3 +48,9 @@ class Placement:
 
 
 ANYWHERE: Final = Placement()
+
+
+def select_architecture(architecture: Any) -> Manifest:
+    """Return the fields of a platform pod's spec. `architecture` may be an output of the image's build."""
+    selector = derive(lambda name: ANYWHERE.pod_fields(name).get("nodeSelector"), architecture)
+    return {} if selector is None else {"nodeSelector": selector}

@@ -110,7 +110,7 @@ class ServiceArgs:
     """Whether `up` waits until the pods are ready."""
     priority_class: str = ""
     """Existing PriorityClass of the pods. If empty, the cluster's default is used."""
-    architecture: str = ""
+    architecture: "pulumi.Input[str]" = ""
     """CPU architecture of the image, and therefore of the nodes. If empty, any node is used."""
 
 

@@ -2,8 +2,8 @@
 
 The Job needs nothing but the API server and a registry, because it runs before the platform exists. Its
 containers run in order: one unpacks the sources, Kaniko builds and pushes, and the last writes the image's
-digest into an annotation of the Job. The platform's pods use that digest. Tenants' builds may be able to push
-to the same registry, so a tag could be overwritten.
+digest and architecture into annotations of the Job. The platform's pods use that digest. Tenants' builds may
+be able to push to the same registry, so a tag could be overwritten.
 """
 
 import base64
@@ -36,7 +36,6 @@ if TYPE_CHECKING:
 
 BASE_IMAGE: Final = "public.ecr.aws/docker/library/python:3.13-slim"
 """The default of the Dockerfile's BASE_IMAGE, from a registry without daily pull limits."""
-DIGEST_ANNOTATION: Final = "build.notifi.network/image-digest"
 
 _PART_BYTES: Final = 700_000
 """A ConfigMap holds at most 1 MiB."""
@@ -166,7 +165,7 @@ def _recorder(args: ServiceImageArgs, job_name: str) -> Manifest:
         "record",
         args,
         build_monitor.API_MOUNT,
-        command=["python", "-m", "monitor.job_annotation", job_name, DIGEST_ANNOTATION, _DIGEST_FILE],
+        command=["python", "-m", "monitor.job_annotation", job_name, _DIGEST_FILE],
         workingDir=_CONTEXT,
         env=[*variables(build_monitor.API_VARIABLES), build_monitor.pod_namespace_variable()],
     )

@@ -12,13 +12,11 @@ from components.manifests.knative import QUEUE_PROXY
 from components.manifests.network_policies import INTERNET
 from components.settings import function_connections, function_roles, values
 from components.settings.fields import SECRET, Group, setting
+from kn_common.architecture import ARCHITECTURES
 from kn_common.quantities import canonical
 
 if TYPE_CHECKING:
     import pulumi
-
-ARCHITECTURES: Final = ("amd64", "arm64")
-"""Values of `kubernetes.io/arch`. Kaniko builds images for the architecture of its node."""
 
 
 SHORTEN: Final = "shorten"
@@ -81,13 +79,11 @@ class FunctionSettings(Group):
     PREFIX: ClassVar[str] = "function"
 
     architecture: str = setting(values.choice(*ARCHITECTURES), "", variable="FUNCTION_ARCHITECTURE")
-    """CPU architecture of the nodes that run builds and functions, for clusters with both architectures.
+    """CPU architecture for which images are built, including the control plane's if the stack builds it.
 
-    If the stack builds the control plane's image, the platform's own pods run there too.
-    A change applies from each function's next build. With `knativeManaged: false`, set
-    `kubernetes.podspec-nodeselector: enabled` in Knative's `config-features`.
+    A pod always runs on its image's architecture. After a change, a function's next deployment rebuilds it.
 
-    Default: any node.
+    Default: that of the control plane's image if the stack builds it; otherwise that of each build's node.
     """
     limits_millicores: int = setting(values.within(500, 4000), 1000, variable="FUNCTION_LIMITS_MILLICORES")
     """CPU limit in millicores of functions that do not set their own. A higher limit shortens cold starts.

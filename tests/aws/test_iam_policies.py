@@ -183,7 +183,7 @@ def test_role_allows_the_registry_requests_of_the_control_plane(evaluator, regis
         adapter.ensure_repositories()
         adapter.is_tag_taken(image)
         adapter.find(f"{ECR}/acme/shop:v1")
-        assert adapter.read_command(f"{image}@{digest}") == ("serve",)
+        assert adapter.read_config(f"{image}@{digest}").command == ("serve",)
         assert (adapter.list_tags(), list(adapter.delete_images([digest]))) == ({}, [digest])
     assert {
         ("ecr:BatchDeleteImage", REPOSITORY + FUNCTIONS),

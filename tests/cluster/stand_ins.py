@@ -14,9 +14,10 @@ from typing import Final
 from components.knative_versions import PINNED_VERSION
 from components.manifests.knative import AUTOSCALED_UNUSED_WORKLOADS
 from components.manifests.network_policies import IMAGE_BUILD
-from components.manifests.service_image import DIGEST_ANNOTATION
 from components.operator_releases import OPERATORS, find_operator
+from kn_common.architecture import OWN_ARCHITECTURE
 from kn_common.kubernetes_client.rest import AlreadyExists, ApiError, Client, NotFound
+from kn_common.monitor_variables import ARCHITECTURE_ANNOTATION, DIGEST_ANNOTATION
 from tests.cluster.release_mirror import RBAC, make_definition, make_deployment, make_object
 from tests.cluster.server import Manifest, collection_of, path_of, plural_of
 
@@ -84,7 +85,18 @@ def _record_digest(client: Client, pod: Manifest) -> None:
     """Annotate the Job, as the pod that builds the control plane's image does."""
     if pod.get("labels", {}).get("app.kubernetes.io/component") == IMAGE_BUILD:
         path = f"/apis/batch/v1/namespaces/{pod['namespace']}/jobs/{pod['ownerReferences'][0]['name']}"
-        client.patch(path, {"metadata": {"annotations": {DIGEST_ANNOTATION: IMAGE_DIGEST}}}, "merge")
+        client.patch(
+            path,
+            {
+                "metadata": {
+                    "annotations": {
+                        DIGEST_ANNOTATION: IMAGE_DIGEST,
+                        ARCHITECTURE_ANNOTATION: OWN_ARCHITECTURE,
+                    }
+                }
+            },
+            "merge",
+        )
 
 
 def _bind_claims(client: Client) -> None:

@@ -66,11 +66,11 @@ def test_missing_node_is_a_note_if_the_cluster_adds_nodes():
 
 def test_reports_missing_flags_of_an_unmanaged_knative():
     table = {"acme": {"runtimeClassName": "gvisor", "tolerations": [TAINT]}}
-    features = {"kubernetes.podspec-tolerations": "Enabled"}
+    features = {"kubernetes.podspec-tolerations": "Enabled", "kubernetes.podspec-nodeselector": "allowed"}
     assert check(table, features=features).endswith(
         "does not enable kubernetes.podspec-runtimeclassname → kubectl -n knative-serving patch configmap "
         """config-features --type merge -p '{"data": {"kubernetes.podspec-runtimeclassname": "enabled"}}'"""
     )
     assert check(table, features=features | {"kubernetes.podspec-runtimeclassname": "enabled"}) == OK
-    assert "does not enable kubernetes.podspec-nodeselector" in check({}, FUNCTION_ARCHITECTURE="arm64")
-    assert check({}) == ""
+    assert "does not enable kubernetes.podspec-nodeselector" in check({})
+    assert check({}, features=features) == ""

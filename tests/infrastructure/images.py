@@ -3,17 +3,17 @@
 import hashlib
 import io
 import json
-import platform
 import tarfile
 import tempfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from kn_common.architecture import OWN_ARCHITECTURE
 from tests.infrastructure.commands import run
 from tests.infrastructure.layout import Layout
 
 _MEDIA_TYPE = "application/vnd.oci.image"
-_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+
 _PATH = "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _USER = "65532:65532"  # pods with runAsNonRoot need a numeric user
 
@@ -36,7 +36,7 @@ def import_layers(
 
     layers = [add_blob(archive, "layer.v1.tar") for archive in archives]
     config = {
-        "architecture": _ARCHITECTURES.get(platform.machine(), platform.machine()),
+        "architecture": OWN_ARCHITECTURE,
         "os": "linux",
         "rootfs": {"type": "layers", "diff_ids": [layer["digest"] for layer in layers]},
         "config": {"Entrypoint": [entry_point], "User": _USER, "Env": [_PATH, *variables]},

@@ -38,6 +38,7 @@ def between(address, monkeypatch):
     """A proxy in front of the emulated ECR."""
     with proxy(address) as (failing, url):
         monkeypatch.setenv("AWS_ENDPOINT_URL_ECR", url)
+        monkeypatch.setattr(adapter_ecr.Ecr, "read_config", lambda *_: None)  # moto serves no blobs
         monkeypatch.setenv("AWS_ACCESS_KEY_ID", "key")
         monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "secret")
         yield failing

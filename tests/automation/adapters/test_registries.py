@@ -69,17 +69,17 @@ def test_resolves_tag_or_digest(name, status, reported, found, faults):
 
 
 @cases(
-    (200, {"config": {"Entrypoint": ["/entry.sh"], "Cmd": ["a.b"]}}, ("/entry.sh", "a.b")),
-    (200, {"config": {"Entrypoint": None, "Cmd": ["serve"]}}, ("serve",)),
-    (200, {}, ()),
+    (200, {"config": {"Entrypoint": ["/entry.sh"], "Cmd": ["a.b"]}}, (("/entry.sh", "a.b"), "")),
+    (200, {"config": {"Entrypoint": None, "Cmd": ["serve"]}, "architecture": "arm64"}, (("serve",), "arm64")),
+    (200, {"architecture": "no label!"}, ((), "")),
     (403, {}, None),
 )
-def test_reads_the_command_of_an_image(status, config, command):
+def test_reads_the_configuration_of_an_image(status, config, expected):
     with TinyServer() as server, urllib3.PoolManager() as http:
         server.answers += [Response(200, {"config": {"digest": "sha256:c"}}), Response(status, config)]
         repository = Repository(http, f"127.0.0.1:{server.port}", "f", dict, insecure=True)
 
-        assert repository.read_command("sha256:m") == command
+        assert repository.read_config("sha256:m") == expected
 
 
 def test_check_fails_only_if_the_registry_is_down(faults, nobody):
@@ -169,6 +169,14 @@ def test_binary_replaces_only_compatible_layer(steps, architecture, error, regis
     with pytest.raises(error):
         code_layer.push(create_repository_client(old, INSECURE), old, new, io.BytesIO(), tmp_path / "program")
     assert "new" not in registry.manifests
+
+
+def test_code_never_goes_into_an_image_of_another_architecture(registry):
+    config = {"history": [{"created_by": "COPY code ./code"}], "rootfs": {"diff_ids": ["a"]}}
+    digest = registry.add([b"a"], {**config, "architecture": "amd64"}, "old")
+    old, new = (f"{registry.address}/functions{name}" for name in (f"@{digest}", ":new"))
+    with expect_error("built for amd64, and not for arm64", DependencyUnavailable):
+        code_layer.push(create_repository_client(old, INSECURE), old, new, io.BytesIO(), architecture="arm64")
 
 
 NEEDED = """GOROOT/bin/go GOROOT/pkg/tool/linux_amd64/compile GOROOT/src/fmt/print.go GOCACHE/0a/0a1b-d

@@ -356,6 +356,36 @@ def test_node_architecture_follows_build(world):
     assert nodes("Job") == nodes("Service") == "arm64"
 
 
+def find_architecture(world, kind="Service"):
+    return template(world, kind)["spec"].get("nodeSelector", {}).get("kubernetes.io/arch")
+
+
+def test_function_runs_on_the_architecture_of_its_image(world):
+    world.destination.command, world.destination.architecture = (), "arm64"
+    world.roll_out()
+    assert (find_architecture(world, "Job"), find_architecture(world)) == (None, "arm64")
+
+    world.destination.architecture = "amd64"
+    world.specify(image="registry.test/mine:1")
+    assert find_architecture(world) == "amd64"
+
+
+def test_build_runs_where_its_monitor_can(make_world):
+    world = make_world(monitor_architecture="arm64")
+    world.roll_out()
+    assert find_architecture(world, "Job") == find_architecture(world) == "arm64"
+
+
+def test_same_code_is_built_again_for_another_architecture(world):
+    world.destination.command, world.destination.architecture = (), "amd64"
+    world.roll_out()
+    world.reconfigure(functions=FunctionSettings(architecture="amd64"))
+    assert world.start().status != "started"
+
+    world.reconfigure(functions=FunctionSettings(architecture="arm64"))
+    assert (world.start().status, find_architecture(world, "Job")) == ("started", "arm64")
+
+
 def test_reads_wrappers_and_reports_missing_folder(tmp_path):
     assert not [name for name in read_wrappers(Path(runtimes.__file__).parent)["python"] if ".pyc" in name]
     with expect_error("set RUNTIMES_FOLDER", FileNotFoundError):

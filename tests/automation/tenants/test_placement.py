@@ -77,7 +77,10 @@ def test_knative_allows_only_the_fields_that_functions_use():
     table = {"*": {"builds": {"tolerations": [TOLERATION]}}, "tp1": {"runtimeClassName": "gvisor"}}
     pod_fields = TenantSettings(placement=json.dumps(table)).function_pod_fields
     features = serving(KnativeArgs(replicas=1, pod_fields=pod_fields))["spec"]["config"]["features"]
-    assert features.keys() & KNATIVE_FLAGS.values() == {"kubernetes.podspec-runtimeclassname"}
+    assert features.keys() & KNATIVE_FLAGS.values() == {
+        "kubernetes.podspec-runtimeclassname",
+        "kubernetes.podspec-nodeselector",
+    }
 
 
 async def test_builds_and_functions_combine_placement_and_architecture(make_world):
