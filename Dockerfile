@@ -38,7 +38,8 @@ COPY requirements/service.txt /service.txt
 # The SDK requests the plugin of its own version. Any UID must be able to run it.
 RUN version=$(sed -n 's/^pulumi-kubernetes==\([^ ]*\).*/\1/p' /service.txt) \
     && /pulumi/bin/pulumi plugin install resource kubernetes "${version:?}" \
-    && chmod -R a+rX /opt/pulumi/plugins
+    && chmod -R a+rX /opt/pulumi/plugins \
+    && mv /opt/pulumi/plugins/resource-kubernetes-v*/pulumi-resource-kubernetes /pulumi/bin/
 
 FROM ${BASE_IMAGE} AS service
 # Without MALLOC_ARENA_MAX, glibc creates an arena for each of about 30 threads. They use 11 MiB more after 5 minutes, and keep growing.
@@ -54,7 +55,8 @@ CMD ["python", "-m", "service"]
 
 # Inline programs run in the control plane's workers, so the image needs no language host.
 FROM service AS automation-api
-COPY --from=pulumi /pulumi/bin/pulumi /usr/local/bin/pulumi
+# The CLI deletes an object with the plugin version that created it. A plugin on the PATH serves every version.
+COPY --from=pulumi /pulumi/bin/pulumi /pulumi/bin/pulumi-resource-kubernetes /usr/local/bin/
 COPY --from=pulumi /opt/pulumi/plugins /opt/pulumi/plugins
 # The CLI records the user in a stack's lock. It needs USER and HOME if /etc/passwd has no entry for the UID.
 ENV PULUMI_HOME=/opt/pulumi PULUMI_SKIP_UPDATE_CHECK=true PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION=true \

@@ -25,6 +25,8 @@ MAX_LOOKUPS: Final = 1024
 """Names that are resolved at a time. Nothing can interrupt a lookup, so each holds its thread to the end."""
 _POLL_SECONDS: Final = 0.1
 _SLOW_SECONDS: Final = 1.0
+_ADDRESS_SECONDS: Final = 2.0
+"""Then the next address is tried. One that drops packets would use up the caller's whole timeout."""
 
 _lookups: Final[dict[str, Future[list[str]]]] = {}
 
@@ -39,7 +41,7 @@ async def connect_to_host(
     *addresses, last_address = await _resolve(host)
     for address in addresses:
         with contextlib.suppress(OSError):
-            return await connect(address, port, **options)
+            return await asyncio.wait_for(connect(address, port, **options), _ADDRESS_SECONDS)
     return await connect(last_address, port, **options)
 
 

@@ -106,6 +106,6 @@ class OciRegistry(ImageRegistry):
             self._http,
             self._host,
             name,
-            lambda: read_docker_auth(settings.registry_login_file, *names),
+            lambda: read_docker_auth(settings.registry_login_file, *names, repository=name),
             insecure=settings.registry_options.insecure,
         )

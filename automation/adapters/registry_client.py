@@ -26,8 +26,10 @@ _INDEX_TYPES: Final = (
     "application/vnd.docker.distribution.manifest.list.v2+json",
 )
 TIMEOUT: Final = urllib3.Timeout(connect=2, read=5)
-PUSH_TIMEOUT: Final = urllib3.Timeout(connect=2, read=60)
-"""Registries respond to an upload only after they have stored it."""
+_TRANSFER_TIMEOUT: Final = urllib3.Timeout(connect=60, read=60)
+"""Registries pause while they store or fetch a blob. urllib3 applies `connect` also while it sends a body."""
+_PUSH_TIMEOUT: Final = urllib3.Timeout(connect=2, read=60)
+"""Registries respond to the end of an upload only after they have stored it."""
 DOCKER_HUB: Final = "docker.io"
 DOCKER_HUB_API: Final = "registry-1.docker.io"
 _PARAMETER: Final = re.compile(r'(\w+)="([^"]*)"')
@@ -257,8 +259,10 @@ class Repository:
         options: dict[str, Any] = {"fields": query} if query else {"body": body}
         if stream:
             options["preload_content"] = False
-        if method != "GET":
-            options["timeout"] = PUSH_TIMEOUT
+        if stream or method == "PATCH":
+            options["timeout"] = _TRANSFER_TIMEOUT
+        elif method != "GET":
+            options["timeout"] = _PUSH_TIMEOUT
         try:
             return self._http.request(method, url, headers=dict(headers), **options)
         except HTTPError as error:

@@ -41,6 +41,12 @@ OUTDATED: Final[Mapping[str, tuple[str, ...]]] = {
 EKS_END_OF_STANDARD_SUPPORT: Final[Mapping[str, str]] = {"1.36": "2027-08-02"}
 """The Kubernetes version of stacks/eksctl.yaml, with its date from https://endoflife.date/amazon-eks."""
 
+EXPECTED_END_OF_SUPPORT: Final[Mapping[str, str]] = {
+    "Knative 1.23": "2027-02-02",
+    "RabbitMQ 4.3": "2026-11-30",
+}
+"""The versions of components/operator_releases.py. The dates move with later releases, so they only warn."""
+
 _OFFICIAL_IMAGES: Final = "public.ecr.aws/docker/library"
 """Docker's official images, in a registry without accounts and daily pull limits."""
 
@@ -155,7 +161,10 @@ def end_of_life_warnings(today: datetime.date, notice: datetime.timedelta = NOTI
 
 
 def missing_release_warnings(today: datetime.date) -> Iterator[str]:
-    """Yield a message for each language whose next release was due two months ago."""
+    """Yield a message for each language whose next release was due two months ago, and for old operators."""
+    for release, end in EXPECTED_END_OF_SUPPORT.items():
+        if end <= (today + NOTICE_PERIOD).isoformat():
+            yield f"support for {release} is due to end on {end}: see components/operator_releases.py"
     for name, versions in END_OF_LIFE.items():
         newest, end = list(versions.items())[-1]
         support_months, interval_months = _RELEASE_CYCLE[name]

@@ -2,6 +2,7 @@
 
 import datetime
 import json
+import re
 import time
 from types import SimpleNamespace
 
@@ -12,8 +13,10 @@ import yaml
 
 from automation.source.language_versions import (
     EKS_END_OF_STANDARD_SUPPORT,
+    EXPECTED_END_OF_SUPPORT,
     NOTICE_PERIOD,
     end_of_life_warnings,
+    missing_release_warnings,
 )
 from components.operator_releases import NEW_RABBITMQ_IMAGE, OPERATORS
 from components.webhook_retries import wait_for_webhooks
@@ -47,6 +50,15 @@ def test_cluster_meets_the_requirements():
     assert int(metadata["version"].removeprefix("1.")) >= max(operator.kubernetes for operator in OPERATORS)
     assert CLUSTER_CONFIG["iam"]["withOIDC"]
     assert json.loads(ADDONS["vpc-cni"]["configurationValues"])["enableNetworkPolicy"] == "true"
+
+
+def test_end_of_support_is_reported_for_the_pinned_knative_and_rabbitmq():
+    (knative,) = (operator.release for operator in OPERATORS if operator.key == "knative-operator")
+    versions = [re.search(r"\d+\.\d+", text)[0] for text in (knative, NEW_RABBITMQ_IMAGE)]
+    assert list(EXPECTED_END_OF_SUPPORT) == [f"Knative {versions[0]}", f"RabbitMQ {versions[1]}"]
+
+    for release, end in EXPECTED_END_OF_SUPPORT.items():
+        assert release in str([*missing_release_warnings(datetime.date.fromisoformat(end) - NOTICE_PERIOD)])
 
 
 def test_end_of_standard_support_is_reported_for_the_version_of_the_cluster():

@@ -231,7 +231,7 @@ def main():
         parser.add_argument(f"--{name}", required=True)
     for name in ("cache", "cache-ttl", "cache-repo", "compressed-caching", "snapshot-mode"):
         parser.add_argument(f"--{name}")
-    for name in ("image-download-retry", "push-retry"):
+    for name in ("image-download-retry", "image-fs-extract-retry", "push-retry"):
         parser.add_argument(f"--{name}", type=int, default=0)
     for name in ("use-new-run", "insecure", "insecure-pull"):  # release 0.2.0 passes the last two
         parser.add_argument(f"--{name}", action="store_true")

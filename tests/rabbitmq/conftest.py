@@ -247,6 +247,7 @@ def _serve(home, host, ports, statistics_interval_ms, settings):
         + f"collect_statistics_interval = {statistics_interval_ms}\n"
         + (FREQUENT_SAMPLES if statistics_interval_ms < 1000 else "")
     )
+    (home / "advanced.config").write_text(rabbitmq_cluster.ADVANCED_CONFIGURATION)
     (home / "enabled_plugins").write_text("[rabbitmq_management,rabbitmq_prometheus].\n")
     environment = {
         "PATH": f"{Path(SERVER).parent}{os.pathsep}{os.environ['PATH']}",  # its own Erlang first
@@ -257,6 +258,7 @@ def _serve(home, host, ports, statistics_interval_ms, settings):
         "RABBITMQ_NODENAME": f"test-{uuid.uuid4().hex[:8]}@localhost",
         "RABBITMQ_DIST_PORT": str(distribution),
         "RABBITMQ_CONFIG_FILE": str(home / "rabbitmq"),
+        "RABBITMQ_ADVANCED_CONFIG_FILE": str(home / "advanced.config"),
         "RABBITMQ_ENABLED_PLUGINS_FILE": str(home / "enabled_plugins"),
         "RABBITMQ_MNESIA_BASE": str(home / "mnesia"),
         "RABBITMQ_LOG_BASE": str(home / "log"),

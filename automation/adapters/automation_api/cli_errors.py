@@ -17,6 +17,7 @@ from engine.errors import (
     UpdateCanceled,
     UpdateFailed,
 )
+from kn_common.state_storage.errors import BackendError
 
 _MAX_ERROR_CHARACTERS: Final = 2048
 """Maximum length of CLI output in an error. The first lines contain the cause."""
@@ -29,7 +30,9 @@ _CHECKPOINT_REJECTED: Final = re.compile(
     r"unsupported features?|deployment schema version|from a different stack|invalid character|"
     r"does not belong to|refusing to proceed"
 )
+_STORAGE_FAILED: Final = re.compile(r"blob \(key |operation error S3")
 _UNANSWERED: Final = re.compile(
+    rf"{_STORAGE_FAILED.pattern}|"
     r"connection (refused|reset|lost)|\bEOF\b|timed out|i/o timeout|Timeout|deadline exceeded|unreachable|"
     r"code = Unavailable|Internal error occurred|unable to handle the request|etcdserver:|exited prematurely"
 )
@@ -53,6 +56,8 @@ def translate_error(error: CommandError, operation: str, stack: str) -> EngineEr
         return ConcurrentUpdateError(locked[0] if locked else text)
     if "incorrect passphrase" in text:
         return IncorrectPassphrase(f"incorrect passphrase: cannot decrypt the secrets of {stack}")
+    if _STORAGE_FAILED.search(text):
+        return BackendError(f"{operation} of {stack} failed: {text}")
     if _CHECKPOINT_REJECTED.search(text):
         return CheckpointRefused(text)
     return EngineError(f"{operation} of {stack} failed: {text}")
@@ -75,7 +80,7 @@ def translate_update_error(
     general = translate_error(error, operation, stack)
     if canceled:
         return UpdateCanceled(f"{operation} of {stack} was canceled", diagnostics, terminated=terminated)
-    if type(general) is not EngineError:
+    if type(general) is not EngineError and not (diagnostics and isinstance(general, BackendError)):
         return general
     messages = diagnostics or (error_text(error),)
     return UpdateFailed(f"{operation} of {stack} failed: {messages[0]}", messages)

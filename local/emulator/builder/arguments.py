@@ -7,8 +7,8 @@ from typing import NamedTuple
 from local.emulator.builder.errors import BuildError
 from local.emulator.durations import go_duration
 
-_IGNORED_FLAGS = """cache-repo compressed-caching image-download-retry insecure insecure-pull
-    insecure-registry push-retry snapshot-mode use-new-run"""
+_IGNORED_FLAGS = """cache-repo compressed-caching image-download-retry image-fs-extract-retry insecure
+    insecure-pull insecure-registry push-retry snapshot-mode use-new-run"""
 """These flags have no effect on one machine without a registry."""
 
 

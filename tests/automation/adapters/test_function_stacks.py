@@ -116,6 +116,18 @@ def test_error_type_is_derived_from_stderr(stderr, kind):
     assert type(cli_errors.translate_error(command_error(stderr), "the import", "fn-a")) is kind
 
 
+@pytest.mark.parametrize("cause", ["(code=Unknown): StatusCode: 503", "(code=NotFound): NoSuchKey"])
+def test_storage_error_is_no_failed_deployment(cause):
+    text = f'could not load deployment: blob (key ".pulumi/locks/fn-a/1.json") {cause}'
+    early, late = (
+        cli_errors.translate_update_error(
+            command_error(text), "up", "fn-a", diagnostics, canceled=False, terminated=False
+        )
+        for diagnostics in ((), (text,))
+    )
+    assert (type(early), cli_errors.is_unanswered(late)) == (cli_errors.BackendError, True)
+
+
 def test_update_error_uses_first_diagnostic():
     arguments = command_error("update failed"), "update", "fn-a", ("no such image", "another")
     failed, canceled = (

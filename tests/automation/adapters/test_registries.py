@@ -171,6 +171,41 @@ def test_binary_replaces_only_compatible_layer(steps, architecture, error, regis
     assert "new" not in registry.manifests
 
 
+@cases(
+    ("team/app", "team"),
+    ("team/ml/app", "ml"),
+    ("team", "team"),
+    ("teamwork/app", "host"),
+    ("vendor/a", "vendor"),
+)
+def test_finds_login_by_the_longest_path(repository, expected, tmp_path):
+    places = {
+        "r.test/vendor": "vendor",
+        "r.test": "host",
+        "https://r.test/team/": "team",
+        "r.test/team/ml": "ml",
+    }
+    file = logins(tmp_path, **{place: {"auth": name} for place, name in places.items()})
+    assert read_docker_auth(file, "r.test", repository=repository) == {"Authorization": f"Basic {expected}"}
+
+
+def test_blob_transfers_wait_longer_than_lookups(registry):
+    timeouts = {}
+
+    class Pool(urllib3.PoolManager):
+        def request(self, method, url, **options):
+            timeouts[method] = options.get("timeout")
+            return super().request(method, url, **options)
+
+    with Pool() as pool:
+        repository = Repository(
+            pool, registry.address, "functions", lambda: {"Authorization": registry.login}, insecure=True
+        )
+        repository.push_blob(digest_of(b"layer"), 5, b"layer")
+        assert b"".join(repository.stream_blob(digest_of(b"layer"))) == b"layer"
+    assert (timeouts["PATCH"].connect_timeout, timeouts["GET"].read_timeout) == (60, 60)
+
+
 def test_code_never_goes_into_an_image_of_another_architecture(registry):
     config = {"history": [{"created_by": "COPY code ./code"}], "rootfs": {"diff_ids": ["a"]}}
     digest = registry.add([b"a"], {**config, "architecture": "amd64"}, "old")

@@ -87,6 +87,7 @@ def test_executor_arguments_and_capabilities():
             - --snapshot-mode=redo
             - --use-new-run
             - --image-download-retry=3
+            - --image-fs-extract-retry=3
             - --push-retry=3
             - --digest-file=/dev/termination-log
         env: [{{name: AWS_REGION, value: us-west-2}}, {{name: BUILDER_OUTPUT, value: /kaniko/output}}]
