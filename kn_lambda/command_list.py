@@ -63,6 +63,7 @@ COMMANDS = {
     "token create": ("create a token and print it", "token:create"),
     "token ls": ("list the tokens that `token create` has created", "token:list_tokens"),
     "token revoke": ("revoke a token and the tokens that it created", "token:revoke"),
+    "audit": ("list the changes that tokens and people have made", "audit:list_events"),
     "tenants": ("list tenants with their usage and quotas", "tenants:list_tenants"),
     "tenant": ("set the quotas of a tenant, and suspend or delete it", ""),
     "tenant set": ("create a tenant or override its quotas", "tenant:set_tenant"),
@@ -128,13 +129,24 @@ SECTIONS = {
     "Inspect and troubleshoot": ("runs", "build", "history", "diff", "why", "events", "console", "doctor"),
     "Send and recover events": ("send", "dlq", "backlog"),
     "Configure the CLI": ("context", "login", "completion"),
-    "Run and administer a platform": ("run", "demo", "env", "token", "tenants", "tenant", "pause", "resume"),
+    "Run and administer a platform": (
+        "run",
+        "demo",
+        "env",
+        "token",
+        "audit",
+        "tenants",
+        "tenant",
+        "pause",
+        "resume",
+    ),
 }
 """The top-level commands by task, in the order of `kn-lambda --help`."""
 
 _WITHOUT_STAGE = (
     "init",
     "token",
+    "audit",
     "tenants",
     "tenant",
     "stage",

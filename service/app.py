@@ -49,6 +49,7 @@ from service.http.request_body import MAX_IN_FLIGHT_BYTES, read_body
 from service.http.throttle import Throttle
 from service.observability.metrics import Metrics
 from service.rest import (
+    audit,
     builds,
     code,
     environment,
@@ -129,6 +130,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         runs=automation.runs,
         lookups=automation.lookups,
         process_exits=automation.process_exits,
+        audit_log=automation.audit_log,
         settings=deps.settings,
     )
     service = ServiceDependencies(
@@ -301,6 +303,7 @@ def _create_user_endpoints(
         invocation_history=deps.invocation_history,
         durable_runs=automation.durable_runs,
         job_runs=deps.job_runs,
+        audit_log=automation.audit_log,
         function_logs=automation.function_logs,
         live_status=live_status,
         periodic_tasks=automation.periodic_tasks,
@@ -352,6 +355,7 @@ def _create_user_endpoints(
             signatures=Signatures(service.settings.signatures, time.time),
             usage_reports=automation.usage_reports,
         ),
+        *audit.endpoints(service, automation.audit_log),
         *outcomes.endpoints(automation.backlogs, automation.audit_log),
         *token_endpoints.endpoints(tokens, automation.stored_tokens, automation.audit_log),
         *service.letters.endpoints(),

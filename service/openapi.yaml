@@ -910,6 +910,39 @@ paths:
       - {name: third_party_id, in: query, schema: *name}
       - {name: since, in: query, schema: {type: string, format: date-time}, description: Rounded down to the hour. The default is the start of the month in UTC.}
       - {name: until, in: query, schema: {type: string, format: date-time}, description: Rounded down to the hour. The default is now. A period has at most 100 days.}
+      - {name: by_function, in: query, schema: {type: boolean}, description: Add `functions` to each tenant.}
+  /audit-events:
+    get:
+      operationId: listAuditEvents
+      summary: List the audit events of the last `storageContextDays`, newest first
+      responses:
+        '200':
+          description: A page. It can be empty although `continue` is set.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  events: {type: array, items: {type: object, description: 'The data of a `notification.audit.change` event, with its `id`.'}}
+                  count: {type: integer}
+                  continue: {anyOf: [{type: string}, {type: 'null'}]}
+                required: [events, count, continue]
+                additionalProperties: false
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '409': *conflict
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters:
+      - {name: user, in: query, schema: {type: string}, description: The name of a token or a person.}
+      - {name: third_party_id, in: query, schema: {type: string}, description: 'A tenant with its stages, or one stage.'}
+      - {name: since, in: query, schema: {type: string, format: date-time}}
+      - {name: until, in: query, schema: {type: string, format: date-time}, description: This time is excluded.}
+      - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 100}}
+      - {name: continue, in: query, schema: {type: string}, description: '`continue` of the previous page.'}
   /tokens:
     get:
       operationId: listTokens
@@ -3154,6 +3187,18 @@ components:
               core_hours: {anyOf: [{type: number, minimum: 0}, {type: 'null'}], description: The CPU requests of pods times their lifetimes.}
               gib_hours: {anyOf: [{type: number, minimum: 0}, {type: 'null'}], description: The memory requests of pods times their lifetimes.}
               invocations: {anyOf: [{type: integer, minimum: 0}, {type: 'null'}], description: "The number of attempts, as reported by the tenant's pods. Each retry of an invocation counts again."}
+              functions:
+                type: array
+                description: Only with `by_function`. The items add up to the tenant's totals.
+                items:
+                  type: object
+                  required: [stage, parser_id, core_hours, gib_hours, invocations]
+                  properties:
+                    stage: {type: string}
+                    parser_id: {anyOf: [{type: string}, {type: 'null'}], description: Null for usage that release 0.6.0 or an earlier one has recorded.}
+                    core_hours: {anyOf: [{type: number, minimum: 0}, {type: 'null'}]}
+                    gib_hours: {anyOf: [{type: number, minimum: 0}, {type: 'null'}]}
+                    invocations: {anyOf: [{type: integer, minimum: 0}, {type: 'null'}]}
     Tokens:
       type: object
       properties: {tokens: {type: array, items: {$ref: '#/components/schemas/Token'}}, count: {type: integer}}

@@ -289,6 +289,7 @@ CONTROL_PLANE_ROUTES: Final = (
     *_routes(DEPLOY, "DELETE /tenants/{tenant}", scope=TenantScope.DENIED),
     *_routes(DEPLOY, "DELETE /stages/{third_party_id}", scope=TenantScope.FILTERED),
     *_routes(TOKENS, "GET /tokens", "POST /tokens", "DELETE /tokens/{token_id}", scope=TenantScope.FILTERED),
+    *_routes(TOKENS, "GET /audit-events", scope=TenantScope.DENIED),
     # The console
     *_routes(
         ANONYMOUS,

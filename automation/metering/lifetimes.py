@@ -24,7 +24,7 @@ _MIN_SECONDS: Final = 1
 class Lifetime:
     """The time for which a pod has reserved its requests on a node, in seconds since the epoch."""
 
-    tenant_id: str
+    function: FunctionId
     cores: float
     gib: float
     start: float
@@ -51,7 +51,7 @@ class PodLifetimes:
         with self._lock:
             known = self._by_uid.get(metadata["uid"])
             lifetime = known or Lifetime(
-                tenant_id=FunctionId.from_labels(pod).third_party_id,
+                function=FunctionId.from_labels(pod),
                 cores=pod_request(pod["spec"], "cpu"),
                 gib=pod_request(pod["spec"], "memory") / 2**30,
                 start=start,

@@ -47,8 +47,8 @@ class UsageMeter:
         self._clock = clock
         self._replica = system.uuid().hex
         self._started_at = clock().timestamp()
-        self._invocations = defaultdict[int, Counter[str]](Counter)
-        """By hour and tenant ID."""
+        self._invocations = defaultdict[int, Counter[FunctionId]](Counter)
+        """By hour and function."""
         self._invocations_lock = system.lock()
         self._store_lock = system.lock()
         self._first_open_hour: int | None = None
@@ -59,7 +59,7 @@ class UsageMeter:
         """Count invocations that a function's pod has just reported."""
         if count:
             with self._invocations_lock:
-                self._invocations[start_of_hour(self._clock().timestamp())][function.third_party_id] += count
+                self._invocations[start_of_hour(self._clock().timestamp())][function] += count
 
     def run_once(self, should_stop: ShouldStop = lambda: False) -> int:
         """Update the records of all open hours, and return their number. Raises DependencyUnavailable."""
@@ -122,7 +122,7 @@ class UsageMeter:
             record.add_pods(pods, watched, overdue)
             is_counted = not record.uncounted
             if invocations:
-                record.invocations[self._replica] = invocations
+                record.set_invocations(self._replica, invocations)
             if is_over or self._is_closed:
                 record.open_replicas.pop(self._replica, None)
             else:

@@ -4,10 +4,12 @@ import contextlib
 import datetime
 import json
 import re
-from collections.abc import Iterable, Sequence
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from automation.events.model import FunctionId
 from automation.metering import intervals
 from automation.metering.intervals import Interval
 from automation.metering.lifetimes import Lifetime
@@ -32,6 +34,12 @@ class HourRecord:
     """The totals of each replica. It replaces its own, so a repeated write adds nothing."""
     open_replicas: dict[str, float] = field(default_factory=dict)
     """The time of the last write of each replica that may have received more invocations."""
+    function_seconds: dict[str, list[float]] = field(default_factory=dict)
+    function_invocations: dict[str, dict[str, int]] = field(default_factory=dict)
+    """The core- and GiB-seconds, and each replica's invocations, by function.
+
+    Release 0.6.0 drops these two fields when it writes a record, so they may add up to less than the totals.
+    """
 
     def add_pods(self, pods: Iterable[Lifetime], watched: Sequence[Interval], overdue: float) -> None:
         """Count the uncounted times that a replica has watched, and all of them before `overdue`."""
@@ -40,8 +48,21 @@ class HourRecord:
         self.unwatched = intervals.merge([*self.unwatched, *intervals.subtract(added, watched)])
         for pod in pods:
             if seconds := intervals.duration(intervals.clip(added, pod.start, pod.end)):
-                for totals, request in ((self.core_seconds, pod.cores), (self.gib_seconds, pod.gib)):
-                    totals[pod.tenant_id] = round(totals.get(pod.tenant_id, 0) + request * seconds, 6)
+                tenant_id = pod.function.third_party_id
+                own = self.function_seconds.setdefault(str(pod.function), [0, 0])
+                for index, totals, request in (
+                    (0, self.core_seconds, pod.cores),
+                    (1, self.gib_seconds, pod.gib),
+                ):
+                    totals[tenant_id] = round(totals.get(tenant_id, 0) + request * seconds, 6)
+                    own[index] = round(own[index] + request * seconds, 6)
+
+    def set_invocations(self, replica: str, counts: Mapping[FunctionId, int]) -> None:
+        """Replace the invocations that a replica has counted."""
+        totals = self.invocations[replica] = Counter[str]()
+        for function, count in counts.items():
+            totals[function.third_party_id] += count
+        self.function_invocations[replica] = {str(function): count for function, count in counts.items()}
 
     def find_gaps(self) -> list[Interval]:
         """Return the times for which pods or invocations may be missing. They can reach the next hour."""
@@ -56,7 +77,7 @@ class HourRecord:
 def load_record(hour: int, body: bytes | None) -> HourRecord:
     """Parse the record of an hour. If it is missing or invalid, nothing in that hour is counted."""
     with contextlib.suppress(ValueError, TypeError, KeyError):
-        stored = json.loads(body or b"")
+        stored = {"function_seconds": {}, "function_invocations": {}, **json.loads(body or b"")}
         record = HourRecord(**{name: stored[name] for name in HourRecord.__dataclass_fields__})
         record.uncounted = [(start, end) for start, end in record.uncounted]
         record.unwatched = [(start, end) for start, end in record.unwatched]

@@ -1,8 +1,9 @@
-"""Sums the usage records of a period by tenant."""
+"""Sums the usage records of a period by tenant, and by function."""
 
 import datetime
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from itertools import takewhile
 from typing import Any, Final
 
@@ -25,6 +26,9 @@ _DELAY_SECONDS: Final = 2 * STORE_SECONDS
 _FIELDS: Final = ("core_hours", "gib_hours", "invocations")
 _READERS: Final = 8
 
+_Amounts = dict[tuple[str, str], Counter[str]]
+"""A tenant's usage by tenant ID and function name. An empty name has what no function accounts for."""
+
 
 class UsageReports:
     """Reads reports. Use it from one event loop only."""
@@ -41,6 +45,8 @@ class UsageReports:
         since: datetime.datetime | None,
         until: datetime.datetime | None,
         not_before: float = 0,
+        *,
+        by_function: bool = False,
     ) -> dict[str, Any]:
         """Return the usage in a scope as the API describes it. Raises PlatformError.
 
@@ -54,16 +60,25 @@ class UsageReports:
             raise InvalidEvent("since: the time is not allowed; allowed: a time from 1970 until now")
         if (until and end <= start) or end - start > MAX_DAYS * 24 * HOUR:
             raise InvalidEvent(f"the period is not allowed; allowed: from one hour to {MAX_DAYS} days")
-        totals, gaps = await self._threads.run(lambda: self._sum(scope, start, end, not_before), requester())
+        add_up = partial(self._sum, scope, start, end, not_before, by_function=by_function)
+        amounts, gaps = await self._threads.run(add_up, requester())
         missing = intervals.clip(intervals.merge(gaps), start, end if until else end - _DELAY_SECONDS)
-        tenants = [stages.owner_of(scope)] if scope else sorted(totals)
+        tenants = [stages.owner_of(scope)] if scope else sorted(amounts)
         return {
             "since": _format_time(start),
             "until": _format_time(end),
             "complete": not missing,
             "missing": [{"since": _format_time(low), "until": _format_time(high)} for low, high in missing],
             "tenants": [
-                {"tenant": tenant, **_format_totals(totals[tenant], is_complete=not missing)}
+                {
+                    "tenant": tenant,
+                    **_format_totals(sum(amounts[tenant].values(), Counter()), is_complete=not missing),
+                    **(
+                        {"functions": _format_functions(amounts[tenant], is_complete=not missing)}
+                        if by_function
+                        else {}
+                    ),
+                }
                 for tenant in tenants
             ],
         }
@@ -73,16 +88,23 @@ class UsageReports:
         self._threads.close()
 
     def _sum(
-        self, scope: str, start: int, end: float, not_before: float
-    ) -> tuple[Mapping[str, Counter[str]], list[Interval]]:
-        """Return the totals by tenant, and the times for which data may be missing."""
-        totals, gaps = defaultdict[str, Counter[str]](Counter), list[Interval]()
+        self, scope: str, start: int, end: float, not_before: float, *, by_function: bool
+    ) -> tuple[Mapping[str, _Amounts], list[Interval]]:
+        """Return the amounts by tenant, and the times for which data may be missing."""
+        totals, gaps = defaultdict[str, _Amounts](lambda: defaultdict(Counter)), list[Interval]()
         # A replica that was killed just after the start of the period last wrote in the hour before.
         for hour, record in self._read_records(range(start - HOUR, start_of_hour(end - 1) + 1, HOUR)):
             gaps += record.find_gaps()
-            for name, tenant_id, amount in _list_amounts(record) if hour >= max(start, not_before) else ():
+            if hour < max(start, not_before):
+                continue
+            for name, tenant_id, amount in _list_amounts(record):
                 if stages.includes(scope, tenant_id):
-                    totals[stages.owner_of(tenant_id)].update({name: amount})
+                    totals[stages.owner_of(tenant_id)][tenant_id, ""].update({name: amount})
+            for name, function, amount in _list_function_amounts(record) if by_function else ():
+                tenant_id, _, parser_id = function.partition("/")
+                if stages.includes(scope, tenant_id):
+                    totals[stages.owner_of(tenant_id)][tenant_id, ""].update({name: -amount})
+                    totals[stages.owner_of(tenant_id)][tenant_id, parser_id].update({name: amount})
         return totals, gaps
 
     def _read_records(self, hours: range) -> Iterator[tuple[int, HourRecord]]:
@@ -104,6 +126,26 @@ def _list_amounts(record: HourRecord) -> Iterator[tuple[str, str, float]]:
         yield from ((name, tenant_id, seconds / HOUR) for tenant_id, seconds in totals.items())
     for counts in record.invocations.values():
         yield from (("invocations", tenant_id, count) for tenant_id, count in counts.items())
+
+
+def _list_function_amounts(record: HourRecord) -> Iterator[tuple[str, str, float]]:
+    """Yield the field, function and amount of each function's part of the totals."""
+    for function, seconds in record.function_seconds.items():
+        yield from (("core_hours", function, seconds[0] / HOUR), ("gib_hours", function, seconds[1] / HOUR))
+    for counts in record.function_invocations.values():
+        yield from (("invocations", function, count) for function, count in counts.items())
+
+
+def _format_functions(amounts: _Amounts, *, is_complete: bool) -> list[dict[str, Any]]:
+    return [
+        {
+            "stage": stages.stage_of(tenant_id) or stages.PRODUCTION,
+            "parser_id": name or None,
+            **_format_totals(+totals, is_complete=is_complete),
+        }
+        for (tenant_id, name), totals in sorted(amounts.items())
+        if name or any(round(amount, 6) > 0 for amount in totals.values())
+    ]
 
 
 def _format_totals(totals: Counter[str], *, is_complete: bool) -> dict[str, float | None]:

@@ -1,7 +1,7 @@
-"""Emits audit events for the changes that no function's record holds: those of secrets, tokens and backlogs.
+"""Emits audit events for the changes that no function's record holds, such as those of secrets and tokens.
 
 An event is stored before its change is made, and deleted once the Broker has it. A change therefore has an
-event even if the Broker is unavailable, or the process exits halfway.
+event even if the Broker is unavailable, or the process exits halfway. `AuditStore` keeps a copy.
 """
 
 import contextlib
@@ -20,6 +20,7 @@ from automation.events.model import FunctionId
 from automation.events.outbox_events import Kind, OutboxEvent
 from automation.events.types import TYPE_PREFIX
 from automation.outbox import cloudevents, lifecycle_data
+from automation.outbox.audit_store import AuditStore
 from automation.outbox.sinks import EventRejected, GuardedSink
 from automation.periodic.periodic_tasks import ShouldStop
 from automation.ports import ObjectStore
@@ -72,6 +73,8 @@ class AuditLog:
         self._clock = clock
         self._system = system
         self._threads = BoundedExecutor(2, what="changes are being recorded", system=system)
+        self.store = AuditStore(objects, system)
+        self.is_enabled = broker is not None
 
     @contextlib.asynccontextmanager
     async def record(self, entry: AuditEntry, *, dry_run: bool = False) -> AsyncIterator[None]:
@@ -109,6 +112,8 @@ class AuditLog:
             body = self._objects.get(key)
             if body is None or self._is_in_progress(event := json.loads(body)):
                 continue
+            if event["data"]["details"]["status"] == UNKNOWN:
+                self.store.add(event)
             try:
                 self._broker.send(cloudevents.structured(event))
             except EventRejected as error:
@@ -148,5 +153,7 @@ class AuditLog:
         )
         # The source decides which tenant's functions can subscribe. No function's name starts with `_`.
         subject = FunctionId(tenant or _ENVIRONMENT, f"_{resource}")
-        body = json.dumps(cloudevents.cloud_event(event, subject)).encode()
-        self._objects.put(key, body, "application/json")
+        document = cloudevents.cloud_event(event, subject)
+        if status == APPLIED:
+            self.store.add(document)
+        self._objects.put(key, json.dumps(document).encode(), "application/json")

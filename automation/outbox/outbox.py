@@ -14,9 +14,11 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from automation.errors import DependencyUnavailable, PlatformError
-from automation.events.model import FunctionEvent
+from automation.events.model import FunctionEvent, FunctionId
 from automation.events.outbox_events import Kind, OutboxEvent
 from automation.functions.state import FunctionState
+from automation.outbox import cloudevents
+from automation.outbox.audit_store import AuditStore
 from automation.outbox.build_callbacks import resolve_callbacks
 from automation.outbox.derived_events import OutboxConfig, outbox_events
 from automation.outbox.sinks import MAX_DELAY_SECONDS, GuardedSink, Sinks, retry_delay
@@ -158,6 +160,7 @@ class Outbox:
         self._config = config
         self._sinks = sinks
         self._flush_record: FlushRecord = lambda stack: None
+        self._audit_store: AuditStore | None = None
         self._lock = system.lock()
         self._sent: OrderedDict[str, None] = OrderedDict()
         self._just_recorded: dict[str, FunctionState] = {}
@@ -172,9 +175,9 @@ class Outbox:
         """Return where to send the events that are in no function's record. None if their kind is off."""
         return self._sinks.broker if kind in self._config.kinds else None
 
-    def start(self, flush_record: FlushRecord) -> None:
+    def start(self, flush_record: FlushRecord, audit_store: AuditStore) -> None:
         """Set the function that sends and removes a record's events. Call it once, before sending."""
-        self._flush_record = flush_record
+        self._flush_record, self._audit_store = flush_record, audit_store
 
     def add_events(
         self,
@@ -225,8 +228,9 @@ class Outbox:
         unsent = self._unsent(state)
         progress = True
         while unsent and progress:
-            done = self._sinks.send(state.function, unsent)
-            self._mark_sent(done)
+            ready = [event for event in unsent if self._keep_copy(state.function, event)]
+            done = self._sinks.send(state.function, ready)
+            self._mark_sent(event.id for event in done)
             unsent, progress = self._unsent(state), bool(done)
         with self._lock:
             self._waiting.pop(stack, None)
@@ -235,9 +239,19 @@ class Outbox:
         if unsent:
             raise DependencyUnavailable(f"{len(unsent)} events of {state.function} have not been sent yet")
 
-    def _mark_sent(self, sent: Iterable[OutboxEvent]) -> None:
+    def _keep_copy(self, function: FunctionId, event: OutboxEvent) -> bool:
+        """Store an audit event, and return whether an event may be sent. A failure delays no other one."""
+        if event.kind is Kind.AUDIT and self._audit_store and (copy := f"{event.id} copy") not in self._sent:
+            try:
+                self._audit_store.add(cloudevents.cloud_event(event, function))
+            except DependencyUnavailable:
+                return False
+            self._mark_sent([copy])
+        return True
+
+    def _mark_sent(self, ids: Iterable[str]) -> None:
         with self._lock:
-            self._sent.update(dict.fromkeys(event.id for event in sent))
+            self._sent.update(dict.fromkeys(ids))
             while len(self._sent) > _MAX_SENT_IDS:
                 self._sent.popitem(last=False)
 

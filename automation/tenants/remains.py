@@ -44,7 +44,8 @@ def list_remains(
         if settings.has_created_buckets
         else f"its code in s3://{settings.source_bucket}/{naming.OWN_SOURCES}{tenant}/ and in the folders of "
         "its stages, because the stack did not create that bucket; delete it before you reuse the ID",
-        "usage": f"its hourly usage totals, for {settings.tenants.usage_days} days",
+        "usage": f"the hourly usage of its functions, for {settings.tenants.usage_days} days",
+        "audit": f"its audit events, for {settings.storage.context_days} days",
         "images": f"its images in {settings.image_repository}"
         + (f", until they have been unused for {minutes} minutes" if minutes else "")
         + ", and layers in the build cache",

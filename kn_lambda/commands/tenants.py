@@ -37,7 +37,7 @@ _MAX_LISTED_GAPS: Final = 3
 
 def list_tenants(args: Namespace, output: Output) -> None:
     """List the tenants that use anything or have their own quotas."""
-    if args.since or args.until:
+    if args.since or args.until or args.by_function:
         _report_period(args, output)
         return
     with connect_service(args) as service:
@@ -59,21 +59,30 @@ def list_tenants(args: Namespace, output: Output) -> None:
 def _report_period(args: Namespace, output: Output) -> None:
     """Print what each tenant has used over a period."""
     if not args.since:
-        raise CommandError("--until requires --since", Exit.USAGE_ERROR, "tenants --help")
-    period = {"since": _parse_time(args.since), "until": _parse_time(args.until) if args.until else None}
+        raise CommandError(
+            f"{'--until' if args.until else '--by-function'} requires --since",
+            Exit.USAGE_ERROR,
+            "tenants --help",
+        )
+    period = {"since": parse_time(args.since), "until": parse_time(args.until) if args.until else None}
     with connect_service(args) as service:
-        report = service.get("/usage", third_party_id=args.listed_tenant, **period)
+        report = service.get(
+            "/usage", third_party_id=args.listed_tenant, by_function=args.by_function and "true", **period
+        )
     status = "complete" if report["complete"] else "incomplete"
     rows = [
         (
             tenant["tenant"],
-            *("unknown" if tenant[name] is None else format(tenant[name], spec) for name, _, spec in _TOTALS),
+            *((usage["stage"], usage["parser_id"] or "(unknown)") if args.by_function else ()),
+            *("unknown" if usage[name] is None else format(usage[name], spec) for name, _, spec in _TOTALS),
             status,
         )
         for tenant in report["tenants"]
+        for usage in tenant.get("functions", [tenant])
     ]
-    columns = ("TENANT", *(column for _, column, _ in _TOTALS), "DATA")
-    output.result(report, table(columns, rows), [row[0] for row in rows])
+    names = ("TENANT", "STAGE", "FUNCTION") if args.by_function else ("TENANT",)
+    columns = (*names, *(column for _, column, _ in _TOTALS), "DATA")
+    output.result(report, table(columns, rows), [tenant["tenant"] for tenant in report["tenants"]])
     output.info(f"period: {report['since']} to {report['until']}")
     if gaps := [f"{gap['since']} to {gap['until']}" for gap in report["missing"]]:
         more = f", and {len(gaps) - _MAX_LISTED_GAPS} more" if len(gaps) > _MAX_LISTED_GAPS else ""
@@ -81,7 +90,7 @@ def _report_period(args: Namespace, output: Output) -> None:
         output.info(f"warning: the period is incomplete; data may be missing for {listed}{more}")
 
 
-def _parse_time(text: str) -> str:
+def parse_time(text: str) -> str:
     """Convert a date, a time or a duration before now to RFC 3339. The default time zone is UTC."""
     with contextlib.suppress(ValueError):
         moment = datetime.fromisoformat(text)

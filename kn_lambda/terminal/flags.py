@@ -561,6 +561,14 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             "TIME",
         ),
         _flag("--until", "end the period of --since before this date or time (default: now)", "TIME"),
+        _switch("--by-function", "with --since, show the usage of each function in each stage"),
+    ),
+    "audit": (
+        _flag("--user", "list only the changes by this token's name, or by this person", "NAME"),
+        _flag("--tenant", "list only the changes of this tenant", "TENANT", dest="listed_tenant"),
+        _flag("--since", "start at a date or time, or a duration ago, such as 12h", "TIME"),
+        _flag("--until", "end before this date or time (default: now)", "TIME"),
+        _number("--limit", "maximum number of events to list (default: 100)", default=100),
     ),
     "tenant set": (
         _TENANT_ID,
@@ -706,6 +714,7 @@ EXAMPLES = {
         "upgrade --to nodejs24 --untested shop checkout",
         "upgrade --rebuild --containing 'openssl<3.0.19'",
     ),
+    "audit": ("audit --user ci --since 2d", "audit --tenant acme -o json"),
     "tenants": ("tenants", "tenants --since 7d", "tenants --since 2026-11-01 --until 2026-12-01 -o json"),
     "invoke": (
         """invoke hello '{"name": "Ada"}'""",

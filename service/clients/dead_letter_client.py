@@ -24,12 +24,16 @@ from automation.dead_letters.display import run_of
 from automation.dead_letters.filters import MAX_COUNT
 from automation.dead_letters.redaction import redact_dead_letter
 from automation.dead_letters.stores import DeadLetterQueue
+from automation.dead_letters.views import MAX_NAME_LENGTH
 from automation.errors import DependencyUnavailable, PlatformError, StackBusy
+from automation.events import untrusted_json
+from automation.events.function_ids import TENANT_ID
 from automation.events.model import FunctionId
 from automation.events.trace_context import CORRELATION_HEADER
 from automation.invocations.function_lookups import FunctionLookups
 from automation.invocations.process_exits import ProcessExits
 from automation.invocations.start_events import start_event_id
+from automation.outbox.audit_log import AuditEntry, AuditLog
 from automation.runs.record import CALL, Run
 from automation.runs.store import Runs
 from automation.settings import AutomationSettings
@@ -37,6 +41,7 @@ from components.event_paths import FUNCTION_DELIVERY_PATH
 from components.settings.token_rules import OPERATE
 from service.auth.data_access import DataAccess
 from service.auth.sessions import PERMISSIONS_HEADER, SCHEME, Sessions
+from service.auth.token_creators import UNNAMED
 from service.auth.tokens import Holder
 from service.http.errors import AccessDenied, NotFound, StateConflict
 from service.http.request_body import read_body
@@ -72,6 +77,10 @@ _RELAY_URL: Final = re.compile(
 logger = logging.getLogger(__name__)
 
 
+class _Rejected(PlatformError):
+    """Withdraws the audit event of a request that has changed nothing."""
+
+
 class DeadLetterGateway:
     """Forwards requests to the dead-letter service, if a URL is configured. Not thread-safe.
 
@@ -87,8 +96,10 @@ class DeadLetterGateway:
         runs: Runs,
         lookups: FunctionLookups,
         process_exits: ProcessExits,
+        audit_log: AuditLog,
         settings: AutomationSettings,
     ) -> None:
+        self._audit_log = audit_log
         self._data_access = data_access
         self._runs = runs
         self._lookups = lookups
@@ -122,7 +133,12 @@ class DeadLetterGateway:
             CORRELATION_HEADER: request.state.context.correlation_id,
             PERMISSIONS_HEADER: ",".join(request.state.holder.sorted_permissions),
         }
-        response = await self._readers.run(lambda: client.forward(method, target, headers, body), requester())
+        entry = _audit_entry(request.state.holder, target, body if method == "POST" else b"")
+        with contextlib.suppress(_Rejected):
+            async with self._audit_log.record(entry, dry_run=method != "POST"):
+                forward = partial(client.forward, method, target, headers, body)
+                if (response := await self._readers.run(forward, requester())).status in range(400, 500):
+                    raise _Rejected(target)
         has_purged = response.status == 200 and unquote(urlsplit(target).path) == _PURGE
         if has_purged and (run_ids := json.loads(response.body).get("run_ids")):
             await self._dismiss_runs(run_ids, request.state.holder.name)
@@ -219,6 +235,28 @@ class DeadLetterGateway:
         self._readers.close()
         if self._client:
             self._client.close()
+
+
+def _audit_entry(holder: Holder, target: str, body: bytes) -> AuditEntry:
+    """Describe a replay or a purge. Its other fields, such as a search text, may be event data."""
+    fields = untrusted_json.loads_or_text(body.decode(errors="replace"))
+    selection = {
+        name: str(fields[name])[:MAX_NAME_LENGTH]
+        for name in ("place", "third_party_id", "stage", "parser_id", "filter")
+        if isinstance(fields, dict) and name in fields
+    }
+    tenant = selection.get("third_party_id", "")
+    tenant = tenant if TENANT_ID.accepts(tenant) else holder.tenant
+    *_, letter, verb = unquote(urlsplit(target).path).split("/")
+    return AuditEntry(
+        action=f"deadletters.{verb}",
+        resource_name=f"{tenant or '*'}/{selection.get('parser_id', '*')}"
+        if letter == "dlq"
+        else letter[:64],
+        tenant=tenant,
+        user=holder.name or UNNAMED,
+        details=selection,
+    )
 
 
 async def find_dead_letter(gateway: DeadLetterGateway, request: Request, run: Run) -> dict[str, Any] | None:

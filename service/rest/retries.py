@@ -30,7 +30,7 @@ from automation.events.string_formats import Syntax
 from automation.events.types import NOTIFI_TYPE_PREFIX, TYPE_PREFIX
 from automation.invocations.responses import as_entry, response_json
 from automation.periodic.periodic_tasks import RUNS
-from automation.runs.record import CALL, DURABLE, FAILED, JOB, RESENT, SUCCEEDED, Entry, Run, milliseconds
+from automation.runs.record import CALL, DURABLE, FAILED, RESENT, SUCCEEDED, Entry, Run, milliseconds
 from automation.runs.record import run_id as derive_run_id
 from automation.runs.redaction import redact_response
 from automation.runs.run_texts import ALREADY_RETRIED, retry_obstacle
@@ -92,22 +92,26 @@ async def retry_run(
     again, by = request.query_params.get("again") == "true", request.state.holder.name
     if obstacle := retry_obstacle(run.as_details_json(), again=again):
         raise StateConflict(obstacle)
-    if run.kind == JOB:
-        if not await service.readers.call(service.job_runs.retry, run, by):
-            raise StateConflict("this run is already being retried: wait until it finishes")
-        service.periodic_tasks.trigger(RUNS)
-        return _accepted(run.id, "the run is being retried")
-    if run.kind == DURABLE:
-        step = None if context else request.query_params.get("from", "")
-        retry_id = await conflict_if_rejected(service.durable_runs.retry_run(run.id, step, by, again=again))
-        return _accepted(retry_id, f"the run is being retried as {retry_id}")
     # Take the time first: a fast function can fail again before the replay request returns.
     entry = _retry_entry(run, by)
-    if message := await service.runs.event(run.id):
-        return await _invoke(service, run, entry, message, context or request.state.context)
-    await dead_letter_client.replay(service.letters, request, run)
-    await service.runs.add(entry)
-    return _accepted(run.id, "the event was resent")
+    message = await service.runs.event(run.id) if run.kind == CALL else b""
+    if message is None:
+        await dead_letter_client.replay(service.letters, request, run)  # A replay has its own audit event.
+        await service.runs.add(entry)
+        return _accepted(run.id, "the event was resent")
+    async with service.audit("retry", run, by):
+        if run.kind == CALL:
+            return await _invoke(service, run, entry, message, context or request.state.context)
+        if run.kind == DURABLE:
+            step = None if context else request.query_params.get("from", "")
+            retry_id = await conflict_if_rejected(
+                service.durable_runs.retry_run(run.id, step, by, again=again)
+            )
+            return _accepted(retry_id, f"the run is being retried as {retry_id}")
+        if not await service.readers.call(service.job_runs.retry, run, by):
+            raise StateConflict("this run is already being retried: wait until it finishes")
+    service.periodic_tasks.trigger(RUNS)
+    return _accepted(run.id, "the run is being retried")
 
 
 async def _invoke(
@@ -120,7 +124,7 @@ async def _invoke(
     try:
         event, reply = await service.cloud_events.process(incoming, context, again=True)
     except StillProcessing:
-        raise StateConflict("the retry is still running; read the run later for its result") from None
+        return _accepted(run.id, "the retry is still running")
     except PlatformError:  # The handler has not run.
         await service.runs.release_retry(run)
         raise

@@ -27,6 +27,7 @@ from automation.jobs.job_runs import JobRuns
 from automation.logs.lines import SECOND, PodLine, progress
 from automation.logs.queries import FunctionLogs
 from automation.logs.queries import Query as LogQuery
+from automation.outbox.audit_log import AuditEntry, AuditLog
 from automation.periodic.periodic_tasks import PeriodicTasks
 from automation.runs.invocation_history import InvocationHistory, RunFilter
 from automation.runs.receiver import RecordReceiver
@@ -35,6 +36,7 @@ from automation.runs.redaction import redact_journal, redact_lines
 from automation.runs.store import DEFAULT_LIMIT, MAX_LIMIT, Page, Query, Runs
 from automation.status.live_status import LiveStatus
 from service.auth.tenant_scope import select_tenant
+from service.auth.token_creators import UNNAMED
 from service.clients import dead_letter_client
 from service.dependencies import ServiceDependencies
 from service.http.errors import AccessDenied, NotFound, StateConflict
@@ -84,6 +86,13 @@ class RunDependencies(ServiceDependencies):
     function_logs: FunctionLogs
     live_status: LiveStatus
     periodic_tasks: PeriodicTasks
+    audit_log: AuditLog
+
+    def audit(self, verb: str, run: Run, user: str) -> contextlib.AbstractAsyncContextManager[None]:
+        """Record what a user does with a run. See `AuditLog.record`."""
+        name, tenant = f"{run.function}/{run.id}", run.function.third_party_id
+        entry = AuditEntry(action=f"run.{verb}", resource_name=name, tenant=tenant, user=user or UNNAMED)
+        return self.audit_log.record(entry)
 
 
 def endpoints(service: RunDependencies, durable_checks: CompatibilityChecker) -> list[Endpoint]:
@@ -272,18 +281,19 @@ def log_query(run: Run) -> LogQuery:
 
 async def cancel_run(service: RunDependencies, run: Run, by: str) -> None:
     """Cancel a run, or dismiss a failed invocation. Raises StateConflict for any other finished run."""
-    if run.is_dismissible:
-        if not await service.runs.dismiss([run.entry.run_id], by):
-            raise StateConflict("this failure is only in the invocation history, and needs no dismissal")
-    elif run.next_try_at:
-        raise StateConflict(
-            "the platform is still retrying this event; cancel the run after its last attempt"
-        )
-    elif run.kind == DURABLE and run.state == RUNNING:
-        reason = f"cancelled by {by}" if by else "cancelled"
-        await conflict_if_rejected(service.durable_runs.stop(run.id, {"ErrorMessage": reason}))
-    elif not await service.readers.call(service.job_runs.cancel, run, by):
-        raise StateConflict(f"cannot cancel this run: it is {run.state}")
+    async with service.audit("cancel", run, by):
+        if run.is_dismissible:
+            if not await service.runs.dismiss([run.entry.run_id], by):
+                raise StateConflict("this failure is only in the invocation history, and needs no dismissal")
+        elif run.next_try_at:
+            raise StateConflict(
+                "the platform is still retrying this event; cancel the run after its last attempt"
+            )
+        elif run.kind == DURABLE and run.state == RUNNING:
+            reason = f"cancelled by {by}" if by else "cancelled"
+            await conflict_if_rejected(service.durable_runs.stop(run.id, {"ErrorMessage": reason}))
+        elif not await service.readers.call(service.job_runs.cancel, run, by):
+            raise StateConflict(f"cannot cancel this run: it is {run.state}")
 
 
 def _parse_replays(body: Mapping[str, Any]) -> dict[str, Replays]:
@@ -356,7 +366,10 @@ async def complete_callback(
         raise StateConflict("this run is not waiting for a callback: its function is not durable")
     payload = json.dumps(result, ensure_ascii=False) if error is None else None
     error_object = None if error is None else {"ErrorMessage": error}
-    await conflict_if_rejected(service.durable_runs.complete_step(run.id, step, payload, error_object, by))
+    async with service.audit("callback", run, by):
+        await conflict_if_rejected(
+            service.durable_runs.complete_step(run.id, step, payload, error_object, by)
+        )
 
 
 async def conflict_if_rejected(operation: Awaitable[_T]) -> _T:

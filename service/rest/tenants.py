@@ -10,7 +10,6 @@ from starlette.responses import Response
 from automation.errors import InvalidEvent
 from automation.events.field_readers import format_value, parse_time
 from automation.events.function_ids import NAME
-from automation.events.string_formats import Syntax
 from automation.metering.report import UsageReports
 from automation.secrets.stored_tokens import StoredTokens
 from automation.settings import AutomationSettings
@@ -30,7 +29,6 @@ from service.http.responses import JSONResponse
 from service.rest import parameters
 from service.routes.routing import Endpoint
 
-_TIME: Final = Syntax("a time such as 2026-11-01T00:00:00Z", lambda text: parse_time(text) is not None)
 _EXAMPLE: Final = '{"quotas": {"functions": 20}, "suspended": false}'
 _PAUSE_PATH: Final = "/functions/{third_party_id}/{parser_id}/pause"
 
@@ -134,14 +132,18 @@ def endpoints(
         return JSONResponse(record.as_json(function.owner))
 
     async def get_usage(request: Request) -> Response:
-        allowed = {"third_party_id": NAME, "since": _TIME, "until": _TIME}
+        allowed = {"third_party_id": NAME, "since": parameters.TIME, "until": parameters.TIME}
+        allowed["by_function"] = parameters.BOOLEAN
         query = parameters.validate(request.query_params, allowed)
         scope = select_tenant(request, query.get("third_party_id", ""))
         since, until = parse_time(query.get("since")), parse_time(query.get("until"))
         await records.load()
         # Operators still see a former tenant's usage, for its last bill.
         not_before = records.get(request.state.holder.tenant).recreated_at
-        return JSONResponse(await usage_reports.read(scope, since, until, not_before))
+        by_function = query.get("by_function") == "true"
+        return JSONResponse(
+            await usage_reports.read(scope, since, until, not_before, by_function=by_function)
+        )
 
     return [
         Endpoint("GET", "/tenants", list_tenants),

@@ -1,12 +1,16 @@
 """Audit events of changes that are in no function's record."""
 
+from dataclasses import replace
+
 import pytest
 
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.function_ids import tenant_of
 from automation.events.outbox_events import Kind
 from automation.outbox.audit_log import AuditEntry
+from automation.outbox.audit_store import AuditQuery
 from tests.automation.outbox_harness import EmittingWorld, validated_data
+from tests.waiting import eventually
 
 
 def entry(tenant="acme"):
@@ -77,3 +81,49 @@ async def test_nothing_is_stored_if_audit_events_are_off(tmp_path, automations):
 
     async with world.automation.audit_log.record(entry()):
         assert list(world.objects.keys("audit-events/")) == []
+
+
+def kept(world, **query):
+    events, _ = world.automation.audit_log.store.read(AuditQuery(limit=100, **query))
+    return [(event["user"], event["resourceName"]) for event in events]
+
+
+async def test_command_is_kept_while_the_broker_is_down(world):
+    world.broker.failing = 1
+    await world.send(
+        world.function_deploy(code={"parser.py": b"def handler(event): pass"}, language="python")
+    )
+    assert eventually(lambda: kept(world, third_party_id="tp1"))[0][1] == "tp1/p1"
+
+
+async def test_interrupted_change_is_kept_and_a_rejected_one_is_not(world):
+    for error in (InvalidEvent("over quota"), DependencyUnavailable("no response")):
+        with pytest.raises(type(error)):
+            async with world.automation.audit_log.record(replace(entry(), user=error.message)):
+                raise error
+    world.clock.forward(minutes=5)
+    send(world)
+
+    assert kept(world) == [("no response", "ci")]
+
+
+async def test_events_are_read_by_user_tenant_and_time(world):
+    times = []
+    for number, (user, tenant) in enumerate(
+        [("ann", "acme"), ("a/b", "acme..qa"), ("ann", "acme2"), ("ann", "")]
+    ):
+        world.clock.forward(seconds=1)
+        times.append(world.clock())
+        async with world.automation.audit_log.record(
+            replace(entry(tenant), user=user, resource_name=str(number))
+        ):
+            pass
+
+    def numbers(**query):
+        return "".join(name for _, name in kept(world, **query))
+
+    assert (numbers(), numbers(user="ann"), numbers(user="a/b")) == ("3210", "320", "1")
+    assert (numbers(third_party_id="acme"), numbers(third_party_id="acme..qa")) == ("10", "1")
+    assert numbers(since=times[1], until=times[3]) == "21"
+    _, after = world.automation.audit_log.store.read(AuditQuery(limit=2, user="ann"))
+    assert numbers(user="ann", after=after) == "0"

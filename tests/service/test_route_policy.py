@@ -26,6 +26,7 @@ from tests.service.rest_harness import TOKEN_LINES, bearer
 
 REQUIRED_PERMISSIONS = {
     "tokens": """
+        GET /audit-events
         GET /tokens
         POST /tokens
         DELETE /tokens/{token_id}

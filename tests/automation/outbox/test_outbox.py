@@ -138,7 +138,7 @@ def test_consecutive_updates_schedule_one_delivery(is_taken, visits, monkeypatch
 
 
 def test_outbox_cleanup_is_paced():
-    (box := outbox.Outbox(None, None)).start((settled := []).append)
+    (box := outbox.Outbox(None, None)).start((settled := []).append, None)
     assert [box._process(stack) for stack in "abcb"] == [
         None,
         pytest.approx(0.2, 0.01),

@@ -1,6 +1,7 @@
 """The usage of tenants over time: lifetimes of pods, several replicas, and missing data."""
 
 import datetime
+import json
 from unittest.mock import patch
 
 import pytest
@@ -80,10 +81,10 @@ class Site:
         for replica in self.replicas:
             replica.lifetimes.update(pod, self.now, **options)
 
-    async def report(self, since=0, until=60, scope=""):
+    async def report(self, since=0, until=60, scope="", **options):
         reports = UsageReports(self.objects, self.clock, REAL)
         try:
-            return await reports.read(scope, at(since), None if until is None else at(until))
+            return await reports.read(scope, at(since), None if until is None else at(until), **options)
         finally:
             reports.close()
 
@@ -120,6 +121,28 @@ async def test_each_pod_counts_once_and_is_split_at_the_end_of_a_period(replicas
     ]
     assert (await site.summary(60, 120), await site.summary(0, 120)) == ((15, 0, []), (45, 12, []))
     assert (await site.report(scope="acme..pr-*"))["tenants"][0]["core_hours"] == 0.25
+
+
+async def test_functions_add_up_to_their_tenant_after_the_previous_release_wrote_a_record(site):
+    site.start_pod("a")
+    site.start_pod("b", "acme..qa")
+    site.start_pod("c", "acme2")
+    site.replicas[0].meter.count_invocations(FunctionId("acme", "other"), 5)
+    site.run_until(122)
+    key = "usage/2026-12-01T00.json"
+    stored = json.loads(site.objects.get(key))
+    site.objects.put(key, json.dumps({k: v for k, v in stored.items() if "function" not in k}).encode(), "")
+
+    (acme,) = (await site.report(0, 120, "acme", by_function=True))["tenants"]
+
+    assert (acme["core_hours"], acme["invocations"]) == (4, 5)
+    assert [tuple(usage.values()) for usage in acme["functions"]] == [
+        ("production", None, 1, 2, 0),
+        ("production", "hello", 1, 2, 0),
+        ("production", "other", 0, 0, 5),
+        ("qa", None, 1, 2, 0),
+        ("qa", "hello", 1, 2, 0),
+    ]
 
 
 async def test_pods_between_two_writes_count_and_unscheduled_ones_do_not(site):
