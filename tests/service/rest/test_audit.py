@@ -44,7 +44,7 @@ async def test_lists_what_a_token_did(world, program, terminal):
     assert [event["action"] for event in events] == ["tenant.update", "deadletters.purge", "run.cancel"]
     assert "IBAN" not in str(events)
     _, output, hint = await kn("audit", "--tenant", "acme", "--limit", "1")
-    assert (output.split()[-4:], "raise --limit" in hint) == (
+    assert (output.split()[-5:-1], "raise --limit" in hint) == (
         ["ann", "tenant.update", "acme", "applied"],
         True,
     )
