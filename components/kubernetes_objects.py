@@ -1,6 +1,6 @@
 """Declares manifests as Pulumi resources, and provides the base classes of the components."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import pulumi
@@ -86,11 +86,6 @@ def declare(program: Program, create: Callable[[Component], DeclaredComponent] =
     created = pulumi.Output.all(*(create(component).created for component in program.components))
     for name, value in _known_after(created, program.outputs).items():
         pulumi.export(name, value)
-
-
-def declared_program(components: Sequence[Component], outputs: Mapping[str, str]) -> Callable[[], None]:
-    """Return `declare` as an inline program. For external use."""
-    return lambda: declare(Program(components=tuple(components), outputs=outputs))
 
 
 def _known_after(created: pulumi.Output[Any], values: Mapping[str, str]) -> dict[str, pulumi.Output[str]]:

@@ -1,6 +1,5 @@
 """Sends an event until the Broker accepts it, or until the process must stop."""
 
-import email.utils
 import http.client
 import logging
 import random
@@ -9,6 +8,7 @@ import time
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
+from kn_common.retry_after import parse_retry_after
 from monitor.events import Message
 from monitor.stop import Stop
 
@@ -111,18 +111,5 @@ def post(url: str, message: Message) -> DeliveryResult:
         return DeliveryResult(None, f"{type(error).__name__}: {error}")
     finally:
         connection.close()
-    return DeliveryResult(
-        response.status, detail, retry_after(response.getheader("Retry-After"), time.time())
-    )
-
-
-def retry_after(header: str | None, now: float) -> float:
-    """Convert a Retry-After header to seconds from now. Return 0 if it is absent or invalid."""
-    if not header:
-        return 0.0
-    if header.strip().isdecimal():
-        return float(header)
-    try:
-        return max(0.0, email.utils.parsedate_to_datetime(header).timestamp() - now)
-    except (ValueError, TypeError):
-        return 0.0
+    retry_after = parse_retry_after(response.getheader("Retry-After"), time.time())
+    return DeliveryResult(response.status, detail, retry_after or 0.0)

@@ -24,6 +24,7 @@ from automation.events.amqp_message import AmqpMessage
 from automation.events.function_filter import PARAMETERS, TEXT, FunctionFilter
 from automation.events.text_search import contains_text
 from components import stages
+from kn_common.durations import parse_period
 
 MAX_COUNT: Final = 1000
 """Maximum number of dead letters that one request may list, replay or purge."""
@@ -44,8 +45,6 @@ _TEXT_FIELDS: Final = {**PARAMETERS, "text": TEXT}
 _ALLOWED_VALUES: Final[Mapping[str, tuple[str, ...]]] = {"category": CATEGORIES, "cause": CAUSES}
 """Allowed values of some keys, so that a typo is an error instead of an empty result."""
 _ALIASES: Final = {"class": "category", "third_party_id": "third_party", "thirdParty": "third_party"}
-_UNITS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400}
-_AGE: Final = re.compile(r"(\d{1,7})([smhd])")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -160,14 +159,13 @@ def _parse_age(name: str, fields: Mapping[str, Any], problems: list[str]) -> flo
     text = fields.get(name)
     if text is None or text == "":
         return None
-    match = _AGE.fullmatch(text) if isinstance(text, str) else None
-    if match is None:
+    seconds = parse_period(text) if isinstance(text, str) else None
+    if seconds is None:
         problems.append(
             f"{name}: {str(text)[:80]!a} is not allowed; allowed: a number followed by s, m, h or d, such "
             "as 24h"
         )
-        return None
-    return float(int(match[1]) * _UNITS[match[2]])
+    return seconds
 
 
 def _parse_count(value: Any, problems: list[str]) -> int:

@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 from typing import Final
 
-from automation.events.quantities import parse_cpu, parse_memory
 from automation.events.scalar_field import scalar
+from kn_common import quantities
 
 GPU: Final = "nvidia.com/gpu"
 MAX_DEVICES: Final = 1000
@@ -45,8 +45,8 @@ class JobLimits:
         """Each limit by name, as a number and as it is written."""
         counts = {"timeoutSeconds": self.timeout_seconds, "tries": self.tries, **dict(self.devices)}
         return {
-            "cpu": (parse_cpu(self.cpu), self.cpu),
-            "memory": (parse_memory(self.memory), self.memory),
+            "cpu": (quantities.number(self.cpu), self.cpu),
+            "memory": (quantities.number(self.memory), self.memory),
             **{name: (number, number) for name, number in counts.items()},
         }
 

@@ -18,10 +18,10 @@ from automation.api_types.plans import (
     PlanStepJson,
 )
 from automation.events.job_limits import JobLimits
-from automation.events.quantities import parse_cpu, parse_memory
 from automation.functions.plan_permissions import Permission, granted_permissions, is_function, object_name
 from components.manifests.function import list_pod_containers, read_keep_warm_seconds
 from components.prices import CORE_HOUR, GIB_HOUR, HOURS_IN_A_MONTH
+from kn_common import quantities
 
 
 @dataclass(frozen=True)
@@ -72,13 +72,15 @@ def service_demand(manifest: Mapping[str, Any]) -> Demand | None:
 
 
 def _sum_requests(requests: Sequence[Mapping[str, str]], pods: int) -> tuple[float, float]:
-    cores = pods * sum(parse_cpu(request["cpu"]) for request in requests)
-    return cores, pods * sum(parse_memory(request["memory"]) for request in requests) / 2**30
+    cores = pods * sum(quantities.number(request["cpu"]) for request in requests)
+    return cores, pods * sum(quantities.number(request["memory"]) for request in requests) / 2**30
 
 
 def job_demand(limits: JobLimits, concurrency: int) -> Demand:
     """Return the demand of a function's Jobs at their maximum concurrency."""
-    return Demand(concurrency * parse_cpu(limits.cpu), concurrency * parse_memory(limits.memory) / 2**30)
+    return Demand(
+        concurrency * quantities.number(limits.cpu), concurrency * quantities.number(limits.memory) / 2**30
+    )
 
 
 NEW: Final = "new"

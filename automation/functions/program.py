@@ -15,7 +15,6 @@ from typing import Any, Final
 from automation.events import cron
 from automation.events.configuration import SCALARS, Configuration
 from automation.events.model import Reply
-from automation.events.quantities import parse_cpu, parse_memory
 from automation.functions import public_access, reused_images, serialization, tenant_images
 from automation.functions.serialization import RECORD
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState, has_wrapper
@@ -45,6 +44,7 @@ from components.manifests.observability import telemetry
 from components.manifests.public_address import PublicAddress
 from components.settings import function_roles
 from components.settings.tenant_placement import Workload
+from kn_common import quantities
 
 START_EVENTS: Final = "start_events"
 """Stack output with the URL that receives a durable function's start events."""
@@ -515,18 +515,11 @@ def resource_args(
     configuration: Configuration, default_cpu_limit: str = FunctionArgs.limits[0]
 ) -> dict[str, Any]:
     """Return the resource requests and limits. A default request is capped at the configured limit."""
-    cpu, memory = FunctionArgs.requests
-    limits = default_cpu_limit, FunctionArgs.limits[1]
-    effective_limits = (configuration.cpu_limit or limits[0], configuration.memory_limit or limits[1])
-    requests = (configuration.cpu_request or cpu, configuration.memory_request or memory)
-    effective_requests = (
-        requests[0] if configuration.cpu_request else min(requests[0], effective_limits[0], key=parse_cpu),
-        requests[1]
-        if configuration.memory_request
-        else min(requests[1], effective_limits[1], key=parse_memory),
+    cpu_limit = configuration.cpu_limit or default_cpu_limit
+    memory_limit = configuration.memory_limit or FunctionArgs.limits[1]
+    cpu = configuration.cpu_request or min(FunctionArgs.requests[0], cpu_limit, key=quantities.number)
+    memory = configuration.memory_request or min(
+        FunctionArgs.requests[1], memory_limit, key=quantities.number
     )
-    adjusted_limits = (
-        max(effective_requests[0], effective_limits[0], key=parse_cpu),
-        max(effective_requests[1], effective_limits[1], key=parse_memory),
-    )
-    return {"requests": effective_requests, "limits": adjusted_limits}
+    limits = max(cpu, cpu_limit, key=quantities.number), max(memory, memory_limit, key=quantities.number)
+    return {"requests": (cpu, memory), "limits": limits}

@@ -7,12 +7,12 @@ from typing import Final, Literal
 
 from automation.api_types.functions import FunctionSummaryJson, QuotaUsageJson
 from automation.events.configuration import Configuration
-from automation.events.quantities import parse_cpu, parse_memory
 from automation.functions.program import resource_args
 from automation.functions.state import FunctionState
 from components import stages
 from components.manifests.function import FunctionArgs
 from components.settings.tenant_quotas import MIB, Quota
+from kn_common import quantities
 
 PUBLIC_INSTANCES_FIELD: Final = "public_instances"
 _ListField = Literal["max_instances", "public_instances", "max_cpu_millicores", "max_memory_mib"]
@@ -75,7 +75,7 @@ def _usage_at_max_scale(configuration: Configuration) -> dict[str, int]:
     return {
         Quota.INSTANCES: scale,
         Quota.PUBLIC_INSTANCES: scale if configuration.public else 0,
-        **usage_of_requests(parse_cpu(cpu), parse_memory(memory), scale),
+        **usage_of_requests(quantities.number(cpu), quantities.number(memory), scale),
     }
 
 

@@ -134,7 +134,7 @@ class Code(Mapping[str, bytes]):
 
     def text(self, path: str) -> str:
         """Return the first chunk of a file as text, for searching. Empty if there is no such file."""
-        return self.head(path).decode("utf-8", "replace") if path in self else ""
+        return self.head(path).decode("utf-8-sig", "replace") if path in self else ""
 
     def scan(self, paths: Iterable[str]) -> Iterator[tuple[str, bytes]]:
         """Yield the path and the content of files in path order, from one stream and without caching them.

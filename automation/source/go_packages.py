@@ -162,7 +162,7 @@ class Packages:
     def _folders_by_import_path(self) -> dict[str, str]:
         @functools.cache
         def read_module(path: str) -> str:
-            match = re.search(r'(?m)^\ufeff?module\s++"?([^\s"]{1,255})', self._code.text(path))
+            match = re.search(r'(?m)^module\s++"?([^\s"]{1,255})', self._code.text(path))
             return match[1] if match else "parser"
 
         folders = {}

@@ -1,6 +1,5 @@
 """Parses Procfiles. Only the first `web` line can run, so every other line is reported."""
 
-import codecs
 import posixpath
 import re
 from collections.abc import Iterator
@@ -8,6 +7,7 @@ from typing import Final, NamedTuple
 
 from automation.source.code import Code
 from automation.source.limits import invalid_source_error
+from kn_common.textfiles.encoding import UnreadableText, decode
 
 PROCFILE: Final = "Procfile"
 _PROCESS: Final = re.compile(r"([\w-]{1,63})[ \t]*:[ \t]*(\S.*)", re.ASCII)
@@ -35,9 +35,11 @@ def parse(code: Code, folder: str = "") -> Iterator[Line]:
         raise invalid_source_error(
             [f"{path} exceeds the limit of {_MAX_BYTES} bytes; move commands to a script"]
         )
-    # Windows PowerShell writes UTF-16.
-    text = content.decode("utf-16" if content.startswith(codecs.BOM_UTF16_LE) else "utf-8-sig", "replace")
-    for number, written in enumerate(re.split(r"\r\n?|\n", text), 1):
+    try:
+        text = decode(content, path)
+    except UnreadableText as error:
+        raise invalid_source_error([str(error)]) from error
+    for number, written in enumerate(text.split("\n"), 1):
         if (line := written.strip(" \t")) and not line.startswith(("#", "//")):
             match = _PROCESS.fullmatch(line)
             yield Line(number, match[1].lower(), match[2]) if match else Line(number, "", "")

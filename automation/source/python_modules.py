@@ -91,7 +91,7 @@ class Modules:
             if size > min(_MAX_FILE_BYTES, self._remaining_bytes) or len(self._parsed) >= _MAX_FILES:
                 return None
             self._remaining_bytes -= size
-            text = self.code.text(path).removeprefix("\ufeff") if size else ""
+            text = self.code.text(path) if size else ""
             self._parsed[path] = Module(path, _parse(text))
         return self._parsed.get(path)
 

@@ -9,9 +9,9 @@ import json
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from engine.deployment.resource_options import seconds
 from engine.provider import CheckFailure, DiffKind, DiffResult, Properties, PropertyDiff
 from engine.values.model import Secret, contains_unknown, unwrap
+from kn_common.durations import parse_go_duration
 
 _STRINGS: Final = {
     "region": "region",
@@ -272,7 +272,7 @@ def _role(role: dict[str, Any]) -> AssumedRole:
         external_id=role.get("externalId") or "",
         policy=role.get("policy") or "",
         policy_arns=tuple(role.get("policyArns") or ()),
-        duration=int(seconds(role.get("duration") or "1h")),
+        duration=int(parse_go_duration(role.get("duration") or "1h")),
         web_identity_token=role.get("webIdentityToken") or "",
         web_identity_token_file=role.get("webIdentityTokenFile") or "",
     )

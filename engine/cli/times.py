@@ -2,8 +2,9 @@
 
 import argparse
 import datetime
-import re
 from typing import Final
+
+from kn_common.durations import parse_go_duration
 
 _UNITS: Final = (
     ("year", 31_536_000),
@@ -43,13 +44,11 @@ def duration(seconds: float) -> str:
     return f"{f'{hours}h' if hours else ''}{f'{minutes}m' if hours or minutes else ''}{rest}s"
 
 
-_DURATION: Final = re.compile(r"(?:(\d+)h)?(?:(\d+)m)?(?:(\d+(?:\.\d+)?)s?)?")
-
-
 def seconds(text: str) -> float:
     """Parse `90`, `1.5s`, `2m30s` or `1h` as seconds. Raises ArgumentTypeError if it is invalid."""
-    match = _DURATION.fullmatch(text)
-    if match is None or not any(match.groups()):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a duration such as 90, 1.5s, 2m30s or 1h")
-    hours, minutes, rest = match.groups()
-    return int(hours or 0) * 3600 + int(minutes or 0) * 60 + float(rest or 0)
+    try:
+        return parse_go_duration(f"{text}s" if text[-1:].isdecimal() else text)
+    except ValueError:
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not a duration such as 90, 1.5s, 2m30s or 1h"
+        ) from None

@@ -1,7 +1,5 @@
 """Goals: the desired state of resources, decoded from the SDK's registration requests."""
 
-import math
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -11,8 +9,8 @@ from pulumi.runtime.proto import alias_pb2, resource_pb2
 from engine.errors import Unsupported
 from engine.provider import Properties
 from engine.values import wire
+from kn_common.durations import parse_go_duration
 
-_UNITS: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
 _HOOK_TYPES: Final = {
     "before_create": "BeforeCreate",
     "after_create": "AfterCreate",
@@ -23,8 +21,6 @@ _HOOK_TYPES: Final = {
     "on_error": "OnError",
 }
 """Hook types: maps field names in the request to names in the state."""
-
-_DURATION: Final = re.compile(r"(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h)")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -127,24 +123,10 @@ def _property_dependencies(
     return dependencies
 
 
-def seconds(duration: str) -> float:
-    """Parse a Go duration such as `1h30m` or `500ms` as seconds.
-
-    Raises ValueError if it is malformed.
-    """
-    matches = list(_DURATION.finditer(duration))
-    if not duration or "".join(match.group() for match in matches) != duration:
-        raise ValueError(
-            f"{duration!r} is not a duration: expected numbers with units, such as '90s' or '1h30m'"
-        )
-    total = math.fsum(float(match.group(1)) * _UNITS[match.group(2)] for match in matches)
-    return int(total) if total.is_integer() else total
-
-
 def timeouts(message: resource_pb2.RegisterResourceRequest.CustomTimeouts) -> dict[str, float]:
     """Decode the given timeouts to seconds. Raises ValueError if one is malformed."""
     durations = {name: getattr(message, name) for name in ("create", "update", "delete", "read")}
-    return {name: seconds(text) for name, text in durations.items() if text}
+    return {name: parse_go_duration(text) for name, text in durations.items() if text}
 
 
 def hooks(message: resource_pb2.RegisterResourceRequest.ResourceHooksBinding) -> dict[str, list[str]]:

@@ -18,6 +18,7 @@ from urllib3.exceptions import NewConnectionError
 from urllib3.exceptions import TimeoutError as ReadTimeout
 
 from kn_common.kubernetes_client import progress
+from kn_common.retry_after import parse_retry_after
 
 MAX_UNAVAILABLE_SECONDS = 60.0
 """How long a request is retried while the server rejects it without effect, or is unavailable."""
@@ -70,20 +71,20 @@ def retry_delay(method: str, status: int, headers: Mapping[str, str], attempt: i
 
     `status` is the response status code. `attempt` starts at 0.
     """
-    retry_after = headers.get("Retry-After", "")
+    retry_after = parse_retry_after(headers.get("Retry-After"), time.time())
     backoff = min(0.1 * 2**attempt, _MAX_BACKOFF_SECONDS)
-    if status == 429 or (status == 503 and retry_after):
+    if status == 429 or (status == 503 and retry_after is not None):
         return _with_jitter(retry_after, backoff)
     if status not in _SERVER_ERRORS or method == "POST":
         return None
-    if retry_after or (method == "GET" and attempt < READ_RETRIES):
+    if retry_after is not None or (method == "GET" and attempt < READ_RETRIES):
         return _with_jitter(retry_after, backoff)
     return None
 
 
-def _with_jitter(retry_after: str, backoff: float) -> float:
+def _with_jitter(retry_after: float | None, backoff: float) -> float:
     """Return Retry-After if set, otherwise the backoff. Add jitter of up to 25% of the backoff."""
-    base = float(retry_after) if retry_after.isdigit() else backoff
+    base = backoff if retry_after is None else retry_after
     return base + random.uniform(0, 0.25 * backoff)  # noqa: S311 (spreads retries, guards nothing)
 
 

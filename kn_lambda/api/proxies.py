@@ -2,7 +2,6 @@
 
 import base64
 import http.client
-import ipaddress
 import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -10,7 +9,9 @@ from typing import Final, Self
 from urllib.parse import SplitResult, unquote, urlsplit
 
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.platform_code import import_privately
 
+_proxies = import_privately("kn_common.proxies")
 _PORTS: Final = {"http": 80, "https": 443}
 
 
@@ -27,7 +28,7 @@ class Endpoint:
     def for_url(cls, url: str) -> Self:
         """Return the endpoint for a URL. Raises CommandError for an unsupported proxy."""
         server = urlsplit(url)
-        proxy_url = "" if _is_loopback(server.hostname or "") else _proxy_for(server)
+        proxy_url = _proxies.find_proxy(url)
         if not proxy_url:
             return cls(server)
         proxy = urlsplit(proxy_url if "://" in proxy_url else f"http://{proxy_url}")
@@ -85,31 +86,6 @@ class Endpoint:
         """Format the server's address and the proxy's host, without the proxy password."""
         address = self.server.geturl()
         return f"{address} (through the proxy {self.proxy.hostname})" if self.proxy else address
-
-
-def _is_loopback(host: str) -> bool:
-    network = _network(host)
-    return network.is_loopback if network else f".{host}".endswith(".localhost")
-
-
-def _proxy_for(server: SplitResult) -> str:
-    """Return the environment's proxy for a server, or "" if none is set or NO_PROXY matches."""
-    from urllib.request import getproxies_environment, proxy_bypass_environment  # type: ignore[attr-defined]
-
-    proxies, host = getproxies_environment(), server.hostname or ""
-    if address := _network(host):
-        networks = map(_network, proxies.get("no", "").split(","))
-        is_exempt = any(network and address.network_address in network for network in networks)
-    else:
-        is_exempt = bool(proxy_bypass_environment(host, proxies))
-    return "" if is_exempt else proxies.get(server.scheme, "")
-
-
-def _network(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:
-    try:
-        return ipaddress.ip_network(text.strip(), strict=False)
-    except ValueError:
-        return None
 
 
 def normalize_url(text: str) -> str:

@@ -12,7 +12,10 @@ from dataclasses import dataclass
 from typing import Any, Final, TypeVar, cast
 
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.platform_code import import_privately
 from kn_lambda.redaction import redact
+
+_retry_after = import_privately("kn_common.retry_after")
 
 _LIST_COMMANDS: Final = {
     "functions": "ls",
@@ -224,8 +227,8 @@ def is_gateway_error(response: Response) -> bool:
 
 def retry_after_seconds(response: Response) -> float | None:
     """Return the value of the Retry-After header, or None."""
-    text = response.headers.get("retry-after", "")
-    return float(text) if text.isdecimal() else None
+    seconds: float | None = _retry_after.parse_retry_after(response.headers.get("retry-after"), time.time())
+    return seconds
 
 
 def is_temporary(response: Response) -> bool:

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from automation.source.nodejs_project import LOCKS
+from kn_common.textfiles import encoding
 
 MANIFEST: Final = "package.json"
 PACKAGE_MANAGER_FILES: Final = (
@@ -19,7 +20,7 @@ _GROUPS: Final = ("dependencies", "optionalDependencies", "peerDependencies")
 def read_package(folder: Path) -> dict[str, Any]:
     """Parse a folder's package.json, or return an empty dict if it has none. Raises ValueError."""
     path = folder / MANIFEST
-    document = json.loads(path.read_text("utf-8-sig")) if path.is_file() else {}
+    document = json.loads(encoding.read(path)) if path.is_file() else {}
     return document if isinstance(document, dict) else {}
 
 
@@ -39,7 +40,7 @@ def workspace_patterns(folder: Path) -> list[str]:
         import yaml
 
         try:
-            config = yaml.safe_load(pnpm.read_text("utf-8-sig"))
+            config = yaml.safe_load(encoding.read(pnpm))
         except yaml.YAMLError as error:
             raise ValueError(str(error)) from error
     patterns = config.get("packages") if isinstance(config, dict) else config

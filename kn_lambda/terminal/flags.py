@@ -6,6 +6,7 @@ import argparse
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, NamedTuple
 
+from kn_common.durations import parse_period
 from kn_lambda.command_list import COMMANDS, STAGE_COMMANDS
 from kn_lambda.errors import CommandError, Exit
 
@@ -774,7 +775,6 @@ COMMON = (
 )
 
 
-_UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 _FLAG_TYPO_RATIO = 0.7
 _STAGE_NAMES = ("production", "staging")
 """Stages that other tools select with a flag of their own, such as `--prod`."""
@@ -838,10 +838,10 @@ class Parser(argparse.ArgumentParser):
 
 def parse_duration(text: str) -> float:
     """Parse a duration such as 90s, 5m or 2h to seconds. Raises CommandError."""
-    number, unit = (text[:-1], text[-1]) if text[-1:] in _UNITS else (text, "s")
-    if not number.isdecimal():
+    seconds = parse_period(f"{text}s" if text.isdecimal() else text)
+    if seconds is None:
         raise CommandError(f"invalid duration {text!r}: use a value such as 90s, 5m or 2h", Exit.USAGE_ERROR)
-    return float(number) * _UNITS[unit]
+    return seconds
 
 
 def build_parser(command: str, program: str = "kn-lambda") -> Parser:

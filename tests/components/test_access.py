@@ -52,6 +52,7 @@ MAKE = "DescribeRepositories CreateRepository PutLifecyclePolicy"
 IN_ECR = {
     "service": ecr(MAKE, "functions functions/* cache")
     | ecr("DescribeImages", "*")
+    | ecr("BatchDeleteImage", "functions")
     | ecr(PULL, "functions functions/*")
     | LOG_IN,
     "build": ecr(PUSH, "functions functions/* cache") | LOG_IN,

@@ -222,6 +222,8 @@ def test_uses_proxy_from_environment(proxy, monkeypatch):
 @cases(
     ("http://127.0.0.1:1", "", True),
     ("http://10.1.2.3", "10.0.0.0/8", True),
+    ("http://10.1.2.3", "*", True),
+    ("http://lambda.example:8443", "lambda.example:8443", True),
     ("http://10.1.2.3", "192.168.0.0/16", False),
     ("http://lambda.corp.example", "other, .corp.example", True),
     ("https://lambda.example.com", "", True),

@@ -6,8 +6,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from kn_common.retry_after import parse_retry_after
 from monitor import trivy
-from monitor.event_sender import DeliveryResult, delay_seconds, retry_after
+from monitor.event_sender import DeliveryResult, delay_seconds
 from monitor.kaniko import pushed_digest
 from monitor.pod_status import Cancelled, evaluate, result_for_missing_pod, track_waiting
 from monitor.settings import settings_from
@@ -126,8 +127,8 @@ def test_backoff_is_capped_with_jitter():
 
 def test_retry_after_is_seconds_or_a_date():
     dates = {"Thu, 01 Jan 1970 00:01:40 GMT": 50, "Thu, 01 Jan 1970 00:00:01 GMT": 0}
-    expected = {None: 0, "": 0, "7": 7, "soon": 0, "-1": 0, **dates}
-    assert {header: retry_after(header, now=50) for header in expected} == expected
+    expected = {**dict.fromkeys([None, "", "soon", "-1", "²", "9" * 400]), "7": 7, **dates}
+    assert {header: parse_retry_after(header, now=50) for header in expected} == expected
 
 
 def test_summary_deduplicates_and_keeps_20_worst():

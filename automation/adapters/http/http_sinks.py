@@ -24,6 +24,8 @@ from automation.outbox.sinks import (
 from components.event_paths import ACCEPTED_HEADER
 from components.settings.event_signature_keys import signature_key
 from components.settings.fields import BadLine
+from kn_common.retry_after import parse_retry_after
+from kn_common.system import REAL
 
 CALLBACK_TIMEOUT_SECONDS: Final = 5.0
 _REJECTION_STATUSES: Final = frozenset({400, 410, 413, 415, 422})
@@ -108,8 +110,7 @@ def _check_response(message: Message, status: int, headers: Mapping[str, str], b
     if status < 300:
         return
     if status == HTTPStatus.TOO_MANY_REQUESTS and message.has_sender:
-        seconds = headers.get("retry-after", "")
-        raise BacklogFull(float(seconds[:4]) if seconds.isdecimal() else None)
+        raise BacklogFull(parse_retry_after(headers.get("retry-after"), REAL.time()))
     detail = describe_response(status, body)
     if status in _REJECTION_STATUSES:
         raise EventRejected(detail, status)

@@ -5,8 +5,8 @@ from math import ceil
 from typing import Any, Final
 
 from automation.events.field_readers import Fields, as_integer, reject_unknown_fields, section
-from automation.events.quantities import parse_cpu, parse_memory
 from automation.events.string_formats import Syntax, matching
+from kn_common import quantities
 
 CPU: Final = matching(
     r"[1-9][0-9]{0,6}m|(?![0.]+\Z)[0-9]{1,3}(\.[0-9]{1,3})?", "a CPU quantity such as 250m or 1.5"
@@ -31,15 +31,15 @@ def requests_and_limits(resources: Fields) -> dict[str, Any]:
         block = section(resources, name, "cpu", "memory")
         values[f"cpu_{suffix}"] = quantity(block, "cpu", CPU, format_cpu)
         values[f"memory_{suffix}"] = quantity(block, "memory", MEMORY, format_memory)
-    for resource, size in (("cpu", parse_cpu), ("memory", parse_memory)):
+    for resource in ("cpu", "memory"):
         request, resource_limit = values[f"{resource}_request"], values[f"{resource}_limit"]
-        if request and resource_limit and size(request) > size(resource_limit):
+        if request and resource_limit and quantities.number(request) > quantities.number(resource_limit):
             resources.add_problem(
                 f"spec.resources.requests.{resource}", f"{request} is greater than the limit {resource_limit}"
             )
     limit = values["memory_limit"]
-    if limit and parse_memory(limit) < _MIN_MEMORY_BYTES:
-        problem = f"{limit} is only {parse_memory(limit)} bytes; add a unit, such as 512Mi"
+    if limit and quantities.number(limit) < _MIN_MEMORY_BYTES:
+        problem = f"{limit} is only {quantities.number(limit):.0f} bytes; add a unit, such as 512Mi"
         resources.add_problem("spec.resources.limits.memory", problem)
     return values
 

@@ -4,8 +4,8 @@ import argparse
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from kn_common.durations import parse_go_duration
 from local.emulator.builder.errors import BuildError
-from local.emulator.durations import go_duration
 
 _IGNORED_FLAGS = """cache-repo compressed-caching image-download-retry image-fs-extract-retry insecure
     insecure-pull insecure-registry push-retry snapshot-mode use-new-run"""
@@ -37,7 +37,7 @@ def parse(arguments: Sequence[str]) -> Options:
         parser.add_argument(f"--{name}", default=default)
     parser.add_argument("--build-arg", dest="build_args", action="append", default=[])
     parser.add_argument("--cache", nargs="?", const="true", choices=["true", "false"])
-    parser.add_argument("--cache-ttl", dest="cache_ttl_seconds", type=go_duration, default="336h")
+    parser.add_argument("--cache-ttl", dest="cache_ttl_seconds", type=parse_go_duration, default="336h")
     parser.add_argument(*(f"--{name}" for name in _IGNORED_FLAGS.split()), dest="ignored", nargs="?")
     try:
         args, unknown = parser.parse_known_args(arguments)

@@ -5,11 +5,12 @@ grow linearly (0, d, 2d, …) or exponentially (d, 2d, 4d, …). Retry-After of 
 """
 
 import datetime
-import email.utils
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
+
+from kn_common.retry_after import parse_retry_after
 
 _DURATION = re.compile(
     r"P(?:([0-9]+(?:[.,][0-9]+)?)W)?(?:([0-9]+(?:[.,][0-9]+)?)D)?"
@@ -68,16 +69,8 @@ class Response:
 
     def retry_after(self, now: datetime.datetime) -> float | None:
         """Return the seconds of a 429's or 503's Retry-After, or None."""
-        text = self.headers.get("retry-after", "").strip()
-        if self.status not in (429, 503) or not text:
-            return None
-        if re.fullmatch("[0-9]{1,9}", text):
-            return float(text)
-        try:
-            retry_at = email.utils.parsedate_to_datetime(text)
-        except ValueError:
-            return None
-        return max((retry_at - now).total_seconds(), 0.0) if retry_at.tzinfo else None
+        is_honored = self.status in (429, 503)
+        return parse_retry_after(self.headers.get("retry-after"), now.timestamp()) if is_honored else None
 
 
 def compile_policy(trigger: Mapping[str, Any] | None, broker: Mapping[str, Any] | None) -> Policy:

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from local.emulator.durations import go_duration
+from kn_common.durations import parse_go_duration
 
 _PREFIX = "autoscaling.knative.dev/"
 _DEFAULT_TARGET = 100.0
@@ -91,7 +91,7 @@ class _Annotations:
 
     def duration(self, name: str, default: float) -> float:
         try:
-            return go_duration(self._annotations.get(_PREFIX + name, ""))
+            return parse_go_duration(self._annotations.get(_PREFIX + name, ""))
         except ValueError:
             return default
 

@@ -13,9 +13,9 @@ from automation.events.configuration import (
     SecretVariable,
 )
 from automation.events.job_limits import JobLimits
-from automation.events.quantities import parse_cpu, parse_memory
 from automation.functions.plan_model import Plan
 from automation.functions.plan_summary import summarize_plan
+from kn_common import quantities
 from tests.automation import factories
 from tests.automation.events import parsing
 from tests.automation.events.parsing import DIGEST
@@ -330,8 +330,8 @@ def test_variables_are_measured_in_bytes(character):
 
 
 def test_parses_cpu_and_memory_quantities():
-    assert [*map(parse_cpu, ["250m", "1.5", "2"])] == [0.25, 1.5, 2]
-    assert [*map(parse_memory, ["512", "64Ki", "1G", "1Gi"])] == [512, 65_536, 10**9, 2**30]
+    assert [*map(quantities.number, ["250m", "1.5", "2"])] == [0.25, 1.5, 2]
+    assert [*map(quantities.number, ["512", "64Ki", "1G", "1Gi"])] == [512, 65_536, 10**9, 2**30]
 
 
 DAILY = {"schedules": [schedule()]}
