@@ -22,7 +22,7 @@ from kn_lambda.api.transport import RECORD_ONLY, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import durable_functions, git
 from kn_lambda.project.monorepo_files import describe_omitted_imports, find_dependencies, merge_contents
-from kn_lambda.project.project_files import Contents, collect_contents, pack
+from kn_lambda.project.project_files import Contents, collect_contents, pack, resolve_files
 from kn_lambda.terminal.output import Output, sanitize, summarize_names
 from kn_lambda.terminal.prompts import can_prompt, confirm
 
@@ -128,7 +128,7 @@ def pack_code(
 
 def _list_sources(folders: Sequence[Path], files: Mapping[str, Path]) -> list[Path]:
     """Return the folders and the files outside them. Unlike a list of files, a folder covers deletions."""
-    paths = (path.resolve() for name, path in files.items() if name != FOLDER_FILE)
+    paths = resolve_files(path for name, path in files.items() if name != FOLDER_FILE)
     others = (path for path in paths if not any(map(path.is_relative_to, folders)))
     return list(dict.fromkeys([*folders, *others]))
 
@@ -153,7 +153,8 @@ def _store_archive(service: Service, name: str, code: PackedCode, output: Output
 def _without_manifest(files: Mapping[str, Path], folder: Path) -> Mapping[str, Path]:
     """Exclude function.yaml unless the code mentions it, so that setting changes need no rebuild."""
     manifests = {(folder / name).resolve() for name in MANIFESTS}
-    code_files = {name: path for name, path in files.items() if path.resolve() not in manifests}
+    resolved = zip(files.items(), resolve_files(files.values()), strict=True)
+    code_files = {name: path for (name, path), real_path in resolved if real_path not in manifests}
     if len(code_files) == len(files):
         return files
     sources = (path.read_bytes() for name, path in code_files.items() if name.endswith(_SOURCE_SUFFIXES))

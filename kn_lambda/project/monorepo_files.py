@@ -33,7 +33,7 @@ from kn_lambda.project.package_json import (
     workspace_patterns,
 )
 from kn_lambda.project.parent_imports import find_parent_imports, list_typescript_settings
-from kn_lambda.project.project_files import Contents, collect_contents
+from kn_lambda.project.project_files import Contents, collect_contents, resolve_files
 
 _PYTHON_MANIFESTS: Final = ("pyproject.toml", "requirements.txt", "Pipfile")
 _UV_ROOT_FILES: Final = ("pyproject.toml", "uv.lock", "uv.toml", ".python-version")
@@ -79,9 +79,7 @@ def find_dependencies(folder: Path, files: Iterable[Path] = ()) -> MonorepoDepen
     repository = repository_of(folder)
     if repository is None or not folder.is_dir():
         return dependencies
-    imported = find_parent_imports(
-        folder, [path.resolve() for path in files], _searchable_parents(folder, repository)
-    )
+    imported = find_parent_imports(folder, resolve_files(files), _searchable_parents(folder, repository))
     parent_files = [item for item in imported.settings if not item.is_relative_to(folder)]
     for source in imported.sources:
         location = source if source.is_dir() else source.parent
@@ -154,7 +152,7 @@ def describe_omitted_imports(folder: Path, files: Iterable[Path]) -> str:
     if not folder.is_dir() or repository_of(folder):
         return ""
     parents = _searchable_parents(folder, folder.parent.parent)
-    sources = find_parent_imports(folder, [path.resolve() for path in files], parents).sources
+    sources = find_parent_imports(folder, resolve_files(files), parents).sources
     if not sources:
         return ""
     return (

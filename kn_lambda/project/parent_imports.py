@@ -40,6 +40,9 @@ _PYTHON_SUPPORT_FILES: Final = (
     *("poetry.lock", "poetry.toml", "pdm.lock", "pdm.toml", "Pipfile.lock", ".python-version"),
 )
 _IMPORT_ERRORS: Final = re.compile(r"\b(?:ImportError|ModuleNotFoundError|Exception|BaseException)\b")
+_IMPORT_TEXT: Final = re.compile(r"from((?:[\w. \t\f]|\\\n)+?)\bimport\b|import\b((?:[^\n;\\]|\\\n)*)")
+"""Captures the text that names the modules of each Python import, also in comments and strings."""
+_TOP_LEVEL_NAME: Final = re.compile(r"(?<![\w.])\w+")
 
 
 @dataclass
@@ -190,11 +193,23 @@ def _add_python(
 ) -> None:
     """Add the modules that the function imports, directly or indirectly."""
     project_root, queue = _nearest([folder, *parents], *_PYTHON_MANIFESTS), list(sources)
-    for path in queue:
-        for name, is_required in _python_imports(_read_source(path)):
+    find = functools.cache(_find_module)
+
+    def may_matter(name: str) -> bool:
+        if project_root not in (None, folder, *result.homes):
+            return True
+        return any((module := find(parent, name)) and module not in result.sources for parent in parents)
+
+    for position, path in enumerate(queue):
+        text = _read_source(path)
+        # Parsing takes most of a deployment's time, and few of the function's own files need it.
+        words = set(_TOP_LEVEL_NAME.findall(" ".join(map(" ".join, _IMPORT_TEXT.findall(text)))))
+        if position < len(sources) and not any(map(may_matter, words - sys.stdlib_module_names)):
+            continue
+        for name, is_required in _python_imports(text):
             search_path = dict.fromkeys((path.parent, folder, folder / "src", *parents))
             module = next(
-                (resolved for directory in search_path if (resolved := _find_module(directory, name))), None
+                (resolved for directory in search_path if (resolved := find(directory, name))), None
             )
             if module is None and is_required and project_root and project_root != folder:
                 result.homes[project_root] = (*_PYTHON_MANIFESTS, *_PYTHON_SUPPORT_FILES)

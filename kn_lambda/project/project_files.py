@@ -5,12 +5,13 @@ clone could link to the user's keys.
 """
 
 import contextlib
+import functools
 import gzip
 import hashlib
 import os
 import stat
 import tarfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -61,6 +62,12 @@ class Contents:
 def list_files(folder: Path, handler: str = "") -> Mapping[str, Path]:
     """Return the files of `collect_contents`. Raises CommandError."""
     return collect_contents(folder, handler).files
+
+
+def resolve_files(paths: Iterable[Path]) -> list[Path]:
+    """Return the real paths of files. Each folder is resolved once, because that reads all its parents."""
+    resolve = functools.cache(Path.resolve)
+    return [path.resolve() if path.is_symlink() else resolve(path.parent) / path.name for path in paths]
 
 
 def read_code(files: Mapping[str, Path]) -> Code:
@@ -184,8 +191,8 @@ def pack(files: Mapping[str, Path], target: Path) -> str:
     ):
         for name, path in files.items():
             member = tarfile.TarInfo(name)
-            member.size = path.stat().st_size
-            member.mode = 0o755 if path.stat().st_mode & 0o100 else 0o644
+            member.size = (status := path.stat()).st_size
+            member.mode = 0o755 if status.st_mode & 0o100 else 0o644
             with path.open("rb") as content:
                 archive.addfile(member, content)
     with target.open("rb") as written:
