@@ -203,7 +203,6 @@ class Dependencies:
         self.invocation_history = InvocationHistory(
             objects,
             self.pod_logs,
-            self.runs,
             self.state,
             self.history_buffer.invocations,
             settings,

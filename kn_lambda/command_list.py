@@ -38,7 +38,7 @@ COMMANDS = {
     "why": ("show the event, code and build that produced a revision", "functions:why"),
     "runs": ("inspect, cancel and retry invocations, Jobs and durable runs", ""),
     "runs ls": ("list runs, newest first", "runs:list_runs"),
-    "runs show": ("show a run's error, source location, steps, trace, logs and result", "runs:show"),
+    "runs show": ("show a run's error, steps, logs and result, or what happened to an event", "runs:show"),
     "runs logs": ("print a run's log", "runs:logs"),
     "runs cancel": ("cancel a Job or a durable run, or dismiss a failed invocation", "runs:cancel"),
     "runs retry": ("retry a run on the function's current revision", "runs_retry:retry"),

@@ -20,6 +20,7 @@ from automation.events.model import Event
 from automation.functions.isolation_status import POLICIES
 from automation.ports import NULL_TRACER, Tracer
 from automation.runs.record import Run
+from automation.runs.search import RunSearch
 from automation.runs.traces import Trace, find_trace
 from automation.tenants import held_events
 from components.stages import owner_of
@@ -53,6 +54,7 @@ from service.rest import (
     builds,
     code,
     environment,
+    event_status,
     functions,
     logs,
     outcomes,
@@ -301,6 +303,9 @@ def _create_user_endpoints(
         runs=automation.runs,
         records=automation.records,
         invocation_history=deps.invocation_history,
+        run_search=RunSearch(
+            deps.runs, deps.invocation_history, automation.durable_runs.read_input, deps.system
+        ),
         durable_runs=automation.durable_runs,
         job_runs=deps.job_runs,
         audit_log=automation.audit_log,
@@ -342,6 +347,7 @@ def _create_user_endpoints(
         *logs.endpoints(service, automation.function_logs, automation.stage_logs, live_status),
         *runs.endpoints(run_api, automation.durable_checks),
         *retries.endpoints(run_api),
+        *event_status.endpoints(run_api),
         *traces.endpoints(run_api, read_trace),
         *secrets.endpoints(service, automation.secrets, automation.secret_rotation, deps.secret_changes),
         *stages.endpoints(automation.stages),

@@ -1060,7 +1060,8 @@ paths:
   /logs:
     get:
       operationId: eventWay
-      summary: Search the logs of all functions by correlation ID
+      summary: Search logs by an event's ID or correlation ID (paginated)
+      description: One of the two IDs is required. A page has the latest lines, in chronological order, and the next page has earlier ones.
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/EventWay'}}}}
         '400': *bad_request
@@ -1070,7 +1071,12 @@ paths:
         '500': *failure
         '503': *unavailable
       parameters:
-      - {name: correlation_id, in: query, required: true, schema: {type: string, pattern: '^[!-~]{1,128}$'}}
+      - *third_party
+      - *stage_filter
+      - {name: parser_id, in: query, schema: *name}
+      - *event_id
+      - {name: correlation_id, in: query, schema: {type: string, pattern: '^[!-~]{1,128}$'}}
+      - {name: continue, in: query, schema: {type: string, pattern: '^[0-9]{1,19}$'}}
       - {name: since, in: query, schema: {type: integer, minimum: 1, maximum: 2592000, default: 3600, description: 'Maximum age of a line, in seconds.'}}
       security: [{token: []}]
   /functions/{third_party_id}/{parser_id}/backlog:
@@ -1480,6 +1486,7 @@ paths:
     get:
       operationId: runs
       summary: List failed invocations, Jobs and durable runs, newest first (paginated)
+      description: With `text` or `event_id`, the list includes the invocation history and dead letters. A page can be empty although `continue` is set.
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/RunList'}}}}
         '400': *bad_request
@@ -1491,15 +1498,38 @@ paths:
       security: [{token: []}]
       parameters:
       - *third_party
+      - *stage_filter
       - name: parser_id
         in: query
         schema: *name
+      - *event_id
       - *correlation_id
       - *limit
       - {name: continue, in: query, schema: {type: string, pattern: '^[0-9]{14}/[A-Za-z0-9._/~-]{1,250}$'}}
       - {name: all, in: query, schema: {type: string, enum: ['true']}, description: 'Include the invocation history of the function, or, if no function is specified, of the 20 most recently invoked functions.'}
       - {name: slowest, in: query, schema: {type: string, enum: ['true']}, description: 'Include the invocation history, sorted by duration, on a single page.'}
-      - {name: text, in: query, schema: {type: string, minLength: 1, maxLength: 200}, description: 'Return only recorded invocations whose event, response or error contains this string.'}
+      - *search_text
+  /event-status:
+    get:
+      operationId: eventStatus
+      summary: Tell what each function did with an event
+      description: The response is 200 even if the platform has no record of the event, because it may still be waiting, or its records may have expired.
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/EventStatus'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters:
+      - {name: event_id, in: query, required: true, schema: *event_id_schema}
+      - *third_party
+      - *stage_filter
+      - {name: parser_id, in: query, schema: *name}
+      - {name: since, in: query, schema: {type: integer, minimum: 1, maximum: 2592000}, description: "Search the logs of so many seconds. The default is the time around the event's records, or else the last hour."}
   /runs/{run_id}:
     get:
       operationId: run
@@ -2598,7 +2628,9 @@ components:
             required: [time, third_party_id, parser_id, pod, revision, text]
             additionalProperties: false
         count: {type: integer}
-        complete: {type: boolean, description: Whether all lines could be searched.}
+        continue: {anyOf: [{type: string}, {type: 'null'}]}
+        complete: {type: boolean, description: False if there is another page or a note.}
+        notes: &search_notes {type: array, items: {type: string}, description: 'What was not searched, and how to search it.'}
       required: [lines, count, complete]
       additionalProperties: false
     RunList:
@@ -2608,6 +2640,7 @@ components:
         count: {type: integer}
         continue: {anyOf: [{type: string}, {type: 'null'}]}
         dropped_records: {type: integer, description: 'Invocation records that were dropped in the last 24 hours. Present only on the first page, and only if there are any.'}
+        notes: *search_notes
       required: [runs, count, continue]
       additionalProperties: false
     RunSummary:
@@ -2632,7 +2665,7 @@ components:
         duration_ms: {anyOf: [{type: number}, {type: 'null'}]}
         cold_start: {anyOf: [{type: boolean}, {type: 'null'}], description: 'Whether the invocation waited for its instance to start. Null if unknown, and for Jobs and durable runs.'}
         startup: {anyOf: [{$ref: '#/components/schemas/Startup'}, {type: 'null'}], description: Null unless the invocation was a cold start. `duration_ms` excludes this wait.}
-        event:
+        event: &run_event
           type: object
           properties:
             id: {type: string}
@@ -2694,7 +2727,7 @@ components:
         <<: *run_properties
         data: {description: 'The event payload, also if the event is in the dead-letter queue; null if it is not stored.'}
         dead_letter: {anyOf: [{type: string}, {type: 'null'}], description: 'ID of the dead letter with its event, if one was found.'}
-        lines:
+        lines: &invocation_lines
           description: Log lines of the invocation.
           type: array
           items:
@@ -2733,6 +2766,33 @@ components:
         ends_at: {type: string, format: date-time, description: When the durable run times out if it has not finished.}
         retention_days: {type: integer, description: How many days the steps of a durable run are retained after it finishes.}
       required: *run_required
+    EventStatus:
+      type: object
+      properties:
+        event_id: {type: string}
+        message: {type: string, description: A summary for people.}
+        functions:
+          type: array
+          description: One entry for each function that is known to have the event, and another for each retry of a durable run.
+          items:
+            type: object
+            properties:
+              third_party_id: {type: string}
+              parser_id: {type: string}
+              event: *run_event
+              state: {type: string, enum: [failed, sent-again, succeeded, waiting, running, cancelled]}
+              attempts: {type: integer, description: The number of attempts that left a record or a log line.}
+              revision: {anyOf: [{type: integer}, {type: 'null'}]}
+              ended_at: {type: string, format: date-time}
+              next_try_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
+              error: {anyOf: [{$ref: '#/components/schemas/RunError'}, {type: 'null'}]}
+              run_id: {anyOf: [{type: string}, {type: 'null'}], description: Null if only the log knows of the invocation.}
+              dead_letter: {anyOf: [{type: string}, {type: 'null'}]}
+              lines: *invocation_lines
+            required: [third_party_id, parser_id, event, state, attempts, revision, ended_at, next_try_at, error, run_id, dead_letter, lines]
+        dead_letters: {type: array, items: {type: object}, description: "The event's dead letters, including those of its outcomes. Each is a `DeadLetter` with its `place`."}
+        notes: *search_notes
+      required: [event_id, message, functions, dead_letters, notes]
     Step:
       type: object
       properties:

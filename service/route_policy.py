@@ -196,6 +196,7 @@ CONTROL_PLANE_ROUTES: Final = (
         "GET /runs/{run_id}/logs",
         "GET /runs/{run_id}/trace",
         "GET /logs",
+        "GET /event-status",
         "GET /stages/{third_party_id}/logs",
         "GET /stages",
         "GET /releases",

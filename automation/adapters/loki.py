@@ -102,7 +102,9 @@ class Loki:
             if len(page) < PAGE_SIZE:
                 return
 
-    def search(self, function: FunctionId, text: str, since: int, until: int) -> Iterator[Sequence[PodLine]]:
+    def search(
+        self, function: FunctionId, text: str, since: int, until: int
+    ) -> Iterator[tuple[int, Sequence[PodLine]]]:
         """See StoredLogSource. Lines logged over a minute before a match are omitted."""
         pods = pod_name_pattern(function, self._get_state)
         since = max(since, self._find_earliest(function, time.time_ns()))
@@ -114,7 +116,8 @@ class Loki:
             span_start = spans.pop()[0] if spans and spans[-1][1] > at - MINUTE else at - MINUTE
             spans.append((span_start, at))
         for start, end in reversed(spans):
-            yield _visible_lines(self._fetch_page(pods, max(start, since), end + 1, PAGE_SIZE, "forward"))
+            lines = self._fetch_page(pods, max(start, since), end + 1, PAGE_SIZE, "forward")
+            yield max(start, since) + 1, _visible_lines(lines)
 
     def close(self) -> None:
         """Release connections."""

@@ -118,6 +118,7 @@ class RunListJson(PageJson):
 
     runs: list[RunJson]
     dropped_records: NotRequired[int]
+    notes: NotRequired[list[str]]
 
 
 class RetryProblemJson(TypedDict):
@@ -155,6 +156,31 @@ class LogLineJson(TypedDict):
     text: str
     uncertain: NotRequired[bool]
     """Set if the line does not name its invocation, so it may belong to a concurrent one."""
+
+
+class DeliveryJson(OwnedJson):
+    """What one function did with an event."""
+
+    event: RunEventJson
+    state: str
+    attempts: int
+    revision: int | None
+    ended_at: str
+    next_try_at: str | None
+    error: RunErrorJson | None
+    run_id: str | None
+    dead_letter: str | None
+    lines: list[LogLineJson]
+
+
+class EventStatusJson(TypedDict):
+    """The response of `GET /event-status`."""
+
+    event_id: str
+    message: str
+    functions: list[DeliveryJson]
+    dead_letters: list[dict[str, Any]]
+    notes: list[str]
 
 
 class HistoryEntryJson(TypedDict):

@@ -41,6 +41,7 @@ _FILTER_KEYS: Final[Mapping[str, Callable[[DeadLetterInfo], Iterable[str]]]] = {
     "letter": lambda kept: [kept.id],
     "run": lambda kept: [call["run_id"]] if (call := kept.call) else [],
 }
+_ALL_FUNCTIONS: Final = FunctionFilter()
 _TEXT_FIELDS: Final = {**PARAMETERS, "text": TEXT}
 _ALLOWED_VALUES: Final[Mapping[str, tuple[str, ...]]] = {"category": CATEGORIES, "cause": CAUSES}
 """Allowed values of some keys, so that a typo is an error instead of an empty result."""
@@ -55,7 +56,7 @@ class Query:
     """Required values by key. All of them must match."""
     tenant: str = ""
     """The required owner. Empty means any."""
-    functions: FunctionFilter = field(default_factory=FunctionFilter)
+    functions: FunctionFilter = _ALL_FUNCTIONS
     event_id: str = ""
     text: str = ""
     with_data: bool = True
@@ -71,7 +72,7 @@ class Query:
         """Return whether a dead letter matches, apart from the text."""
         if not stages.includes(self.tenant, info.owner) or not (self.ids is None or info.id in self.ids):
             return False
-        if self.functions and not self.functions.includes(info.concerns):
+        if self.functions != _ALL_FUNCTIONS and not self.functions.includes(info.concerns):
             return False
         age = info.age_seconds(now)
         if age < self.min_age_seconds or (self.max_age_seconds is not None and age > self.max_age_seconds):

@@ -160,6 +160,12 @@ class DurableRuns:
         """Return a run's input, steps, progress and timeout for display."""
         return await self._readers.run(lambda: self._orchestrator.read(run, describe_steps), requester())
 
+    def read_input(self, run: str) -> str:
+        """Return a run's input as JSON text, or an empty string once its journal has expired. It blocks."""
+        with contextlib.suppress(RequestRejected):
+            return self._orchestrator.read(run, lambda execution: execution.operations[run].input or "")
+        return ""
+
     async def progress_by_run(self, runs: Sequence[str]) -> Mapping[str, RunWaitsJson]:
         """Return the progress of runs by ID. It is empty for runs that cannot be read in time."""
         results = await asyncio.gather(

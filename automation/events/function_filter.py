@@ -35,9 +35,6 @@ class FunctionFilter:
     stage: str = ""
     parser_id: str = ""
 
-    def __bool__(self) -> bool:
-        return bool(self.third_party_id or self.stage or self.parser_id)
-
     @property
     def function(self) -> FunctionId | None:
         """The only function that can match. A tenant and a name without a stage mean production."""

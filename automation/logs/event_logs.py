@@ -1,27 +1,28 @@
-"""Finds an event's log lines across functions, by the correlation ID that they propagate.
+"""Finds an event's log lines across functions, by its own ID or by its correlation ID.
 
 These IDs are not indexed, because that would make each invocation more expensive. The search scans the
 stored lines of a time range, function by function, and the lines of running pods that are not stored yet.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.errors import PlatformError
+from automation.events.function_filter import FunctionFilter
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
-from automation.logs.invocation_lines import correlated
+from automation.logs.invocation_lines import correlated, unescaped_part
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.sources import PodLogs, PodReader, now_ns, restarts_of, sends_records
-from automation.logs.stored_logs import STORAGE_LAG_SECONDS, StoredLogSource
+from automation.logs.stored_logs import SPAN, STORAGE_LAG_SECONDS, StoredLogSource
 from kn_common.system import REAL, System
 
 SEARCH_TIMEOUT_SECONDS: Final = 15.0
-"""Timeout of a search. The lines found until then are returned."""
+"""Timeout of a search. The lines found until then are returned as a page."""
 MAX_LINES: Final = 2000
 """Maximum number of lines in a response. The last ones are returned."""
 
@@ -39,13 +40,36 @@ class CorrelatedLine(NamedTuple):
     line: PodLine
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
+class LogSearch:
+    """Selects lines by one or both IDs. Times are in nanoseconds."""
+
+    functions: FunctionFilter
+    correlation_id: str = ""
+    event_id: str = ""
+    since: int
+    until: int
+    before: int = 0
+    """`CorrelatedLines.before` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class CorrelatedLines:
-    """Lines in chronological order."""
+    """A page of lines in chronological order. The next page has earlier ones."""
 
     steps: Sequence[CorrelatedLine]
-    complete: bool
-    """Whether the search was complete and the result is not truncated."""
+    before: int = 0
+    """Cursor for the next page. 0 on the last page."""
+    notes: Sequence[str] = ()
+    """What is missing from all pages, and how to get it."""
+
+    @property
+    def complete(self) -> bool:
+        """Whether no earlier line may be missing."""
+        return not (self.before or self.notes)
+
+
+Redact = Callable[[Sequence[PodLine]], Sequence[PodLine]]
 
 
 class CorrelatedLogs:
@@ -62,59 +86,63 @@ class CorrelatedLogs:
             _MAX_CONCURRENT_SEARCHES, _MAX_WAITING, "log searches are in progress", system
         )
 
-    async def find(self, correlation_id: str, since: int, until: int, tenant: str = "") -> CorrelatedLines:
-        """Return the lines between two times in nanoseconds, of one tenant or of all.
-
-        Raises DependencyUnavailable or Saturated.
-        """
-        return await self._searches.run(lambda: self._find(correlation_id, since, until, tenant), requester())
+    async def find(self, search: LogSearch, redact: Redact = list) -> CorrelatedLines:
+        """Return the latest lines that match after `redact`. Raises DependencyUnavailable or Saturated."""
+        return await self._searches.run(lambda: self._find(search, redact), requester())
 
     def close(self) -> None:
         """Stop accepting searches."""
         self._searches.close()
 
-    def _find(self, correlation_id: str, since: int, until: int, tenant: str) -> CorrelatedLines:
-        deadline, unstored_since = (
-            self._system.monotonic() + SEARCH_TIMEOUT_SECONDS,
-            now_ns(self._system) - STORAGE_LAG_SECONDS * SECOND,
-        )
+    def _find(self, search: LogSearch, redact: Redact) -> CorrelatedLines:
+        deadline = self._system.monotonic() + SEARCH_TIMEOUT_SECONDS
+        unstored_since = now_ns(self._system) - STORAGE_LAG_SECONDS * SECOND
+        # The line that names an invocation follows what it printed, and may be on the previous page.
+        until = min(search.until, search.before + SPAN) if search.before else search.until
+        end, only = search.before or search.until, search.functions.function
+        text = unescaped_part(search.event_id) if search.event_id else search.correlation_id
         pods = defaultdict[FunctionId, list[Mapping[str, Any]]](list)
-        for pod in self._logs.pods(None) if until > unstored_since else ():
+        for pod in self._logs.pods(only) if until > unstored_since else ():
             pods[FunctionId.from_labels(pod)].append(pod)
-
         errors = list[PlatformError]()
 
-        def candidate_batches(function: FunctionId) -> Iterator[Sequence[PodLine]]:
-            """Yield batches of lines around the ID, latest first."""
+        def read_candidates(function: FunctionId) -> Iterator[tuple[int, Sequence[PodLine]]]:
+            """Like `StoredLogSource.search`, with the lines that are not stored yet."""
             for pod in pods.get(function, ()):
-                lines = self._read_pod(pod, max(since, unstored_since))
-                yield lines if any(correlation_id in line.text for line in lines) else ()
-            yield from self._store.search(function, correlation_id, since, until)
+                lines = self._read_pod(pod, max(search.since, unstored_since))
+                yield until, lines if any(text in line.text for line in lines) else ()
+            yield from self._store.search(function, text, search.since, until)
 
-        def search(function: FunctionId) -> tuple[list[CorrelatedLine], bool]:
-            candidates = dict[tuple[int, str, str], PodLine]()
-            complete = self._system.monotonic() < deadline
+        def search_function(function: FunctionId) -> tuple[list[CorrelatedLine], int]:
+            """Return the matches, and the time before which the deadline has left lines unread, or 0."""
+            candidates, unread_before = dict[tuple[int, str, str], PodLine](), until
+            batches = read_candidates(function)
             try:
-                for batch in candidate_batches(function) if complete else ():
+                while self._system.monotonic() < deadline and unread_before:
+                    unread_before, batch = next(batches, (0, ()))
                     candidates |= {(line.at, line.pod, line.text): line for line in batch}
-                    complete = self._system.monotonic() < deadline
-                    if not complete:
-                        break
             except PlatformError as error:
                 errors.append(error)
-                complete = False
-            lines = correlated((candidates[key] for key in sorted(candidates)), correlation_id)
-            return [CorrelatedLine(function, line) for line in lines], complete
+                unread_before = 0
+            visible = redact([candidates[key] for key in sorted(candidates)])
+            lines = correlated(visible, search.correlation_id, search.event_id)
+            return [CorrelatedLine(function, line) for line in lines if line.at < end], unread_before
 
-        all_functions = {*self._function_list.ids(skip_unreadable=True), *pods}
-        functions = [function for function in all_functions if function.matches(tenant)]
+        tenant = search.functions.third_party_id
+        listed = [only] if only else self._function_list.ids(tenant, skip_unreadable=True)
         with self._system.executor(_READERS, "event-way") as pool:
-            results = list(pool.map(search, functions))
-        if errors and not any(matches for matches, _ in results):
-            raise errors[0]
+            results = list(pool.map(search_function, filter(search.functions.includes, {*listed, *pods})))
         steps = sorted((step for matches, _ in results for step in matches), key=lambda step: step.line.at)
-        complete = all(complete for _, complete in results) and len(steps) <= MAX_LINES
-        return CorrelatedLines(steps=steps[-MAX_LINES:], complete=complete)
+        if errors and not steps:
+            raise errors[0]
+        notes = [f"some logs could not be read: {error.message}; try again" for error in errors[:1]]
+        before = max((unread_before for _, unread_before in results), default=0)
+        if before >= end:  # Another page would begin where this one did.
+            before, notes = 0, [*notes, "the search of the logs timed out; select a tenant or a function"]
+        if len(steps) > MAX_LINES:
+            before = max(before, steps[-MAX_LINES].line.at)
+        page = [step for step in steps if step.line.at >= before][-MAX_LINES:]
+        return CorrelatedLines(steps=page, before=before, notes=notes)
 
     def _read_pod(self, pod: Mapping[str, Any], since: int) -> list[PodLine]:
         """Return the lines of a pod after a time."""

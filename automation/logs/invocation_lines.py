@@ -25,6 +25,7 @@ NOT_HANDLED: Final = '"the event was not handled"'
 
 _MAX_RECENT_LINES: Final = 1000
 """Number of a pod's recent lines that are searched for an invocation's lines."""
+_NEVER_ESCAPED: Final = re.compile(r"[\w.:/@#-]+", re.ASCII)
 _WRITE_DELAY: Final = datetime.timedelta(milliseconds=50)
 """How long after its timestamp a runtime may write the line of a successful invocation."""
 
@@ -86,23 +87,35 @@ class EventLines:
         return lines
 
 
-def correlated(lines: Iterable[PodLine], correlation_id: str) -> Sequence[PodLine]:
-    """Return the lines that name a correlation ID, and those of the invocations that have it.
+def correlated(lines: Iterable[PodLine], correlation_id: str, event_id: str = "") -> Sequence[PodLine]:
+    """Return the lines that name a correlation ID and an event, and those of the invocations that have them.
 
-    Each pod's lines must be given in order. The result is sorted by time.
+    An empty ID matches everything. Each pod's lines must be given in order. The result is sorted by time.
     """
-    pattern = _whole_word(correlation_id)
+    pattern, part = _whole_word(correlation_id), unescaped_part(event_id)
     pods = defaultdict[str, RecentLines](RecentLines)
     matches = dict[PodLine, None]()
     for line in lines:
         recent = pods[line.pod]
-        if pattern.search(line.text):
+        has_event = not event_id or (part in line.text and event_of(line.text).get("id") == event_id)
+        if has_event and (not correlation_id or pattern.search(line.text)):
             record = json_record(line.text)
             if is_duration(_invocation_fields(record).get("duration_ms")):
                 matches |= dict.fromkeys(recent.of_invocation(line, record))
             matches[line] = None
         recent.append(line)
     return sorted(matches, key=lambda line: (line.at, line.pod))
+
+
+def event_of(text: str) -> Mapping[str, Any]:
+    """Return the attributes of the event that a line's record names, or an empty mapping."""
+    event = json_record(text).get("cloudevent")
+    return event if isinstance(event, dict) else {}
+
+
+def unescaped_part(event_id: str) -> str:
+    """Return a text that every line with an event's ID contains, however its runtime escapes JSON."""
+    return max(_NEVER_ESCAPED.findall(event_id), key=len, default='"cloudevent"')
 
 
 def is_uncertain(text: str, correlation_id: str = "") -> bool:

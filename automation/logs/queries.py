@@ -71,7 +71,7 @@ class Query:
 
     follow: bool = False
     tail: int = 0
-    """Number of last lines from each pod."""
+    """Number of last lines, of all pods together."""
     since_seconds: int = 0
     revision: int = 0
     pods: str = ""
@@ -104,6 +104,8 @@ class FunctionLog:
         start = now_ns(self._system) - query.since_seconds * SECOND if query.since_seconds else 0
         self._since = query.after or start
         self._tail = 0 if query.after else query.tail
+        self._limit = self._tail
+        """The tail, until the lines of all sources have been read and cut to it."""
         self._store = kept
         self._stored_lines = self._read_stored_lines()
         self._last_stored: dict[str, int] = {}
@@ -137,6 +139,8 @@ class FunctionLog:
             if self._failures >= MAX_FAILURES:
                 raise
             self.pause, batch = PAUSE_SECONDS, LogBatch()
+            if self._limit:  # The stored lines do not wait for pods that cannot be read.
+                batch, self._buffer, self._limit = LogBatch(lines=tuple(self._buffer)), [], 0
         return batch
 
     def close(self) -> None:
@@ -160,7 +164,7 @@ class FunctionLog:
                 line = line._replace(revision=self._revision_of(line.pod))
             if line.pod != NOTE_POD and not self._is_selected(line.pod, line.revision):
                 continue
-            if line.at > cutoff:
+            if line.at > cutoff or self._limit:
                 self._buffer.append(line)
             else:
                 yield line
@@ -214,6 +218,9 @@ class FunctionLog:
         complete, has_more, unread = self._read_pods(pods)
         ended = not (self._query.follow or has_more)
         self._buffer.sort(key=lambda line: (line.at, line.pod))
+        if self._limit:
+            del self._buffer[: -self._limit]
+            complete, self._limit = (0, self._limit) if has_more else (complete, 0)
         ready_lines = [line for line in self._buffer if ended or line.at <= complete]
         self._buffer = self._buffer[len(ready_lines) :]
         self.complete_until = complete

@@ -54,11 +54,13 @@ class StoredLogSource(Protocol):
         If `tail` is not 0, yield only that many last lines. Raises DependencyUnavailable.
         """
 
-    def search(self, function: FunctionId, text: str, since: int, until: int) -> Iterator[Sequence[PodLine]]:
+    def search(
+        self, function: FunctionId, text: str, since: int, until: int
+    ) -> Iterator[tuple[int, Sequence[PodLine]]]:
         """Yield the batches of lines between two times that are near a match for `text`, latest first.
 
-        The lines of a batch are in order. Some batches are empty, so that a caller can stop. Raises
-        DependencyUnavailable.
+        Each comes with a time that all later batches precede. The lines of a batch are in order. Some
+        batches are empty, so that a caller can stop. Raises DependencyUnavailable.
         """
 
 
@@ -134,21 +136,19 @@ class BucketLogStore:
             buffered += _parse_new(chunk, body, since, buffered)
         yield from sorted(buffered, key=_sort_key)
 
-    def search(self, function: FunctionId, text: str, since: int, until: int) -> Iterator[Sequence[PodLine]]:
+    def search(
+        self, function: FunctionId, text: str, since: int, until: int
+    ) -> Iterator[tuple[int, Sequence[PodLine]]]:
         """See StoredLogSource. The object before a match has the first lines of its invocations."""
         matched_pods, yielded = set[str](), set[PodLine]()
         chunks = self._chunks(function, since, until + SPAN)
         for chunk, body in self._download(reversed(list(chunks))):
-            lines = [line for line in _parse(chunk, body) if since < line.at < until]
-            has_match = any(text in line.text for line in lines)
+            has_match = text in body
+            lines = _parse(chunk, body) if has_match or chunk.pod in matched_pods else ()
             yielded = {line for line in yielded if line.at <= chunk.last}
-            unseen = (
-                [line for line in lines if line not in yielded]
-                if has_match or chunk.pod in matched_pods
-                else []
-            )
+            unseen = [line for line in lines if since < line.at < until and line not in yielded]
             yielded.update(unseen)
-            yield unseen
+            yield chunk.last + 1, unseen
             (matched_pods.add if has_match else matched_pods.discard)(chunk.pod)
 
     def last_line_times(self, function: FunctionId, since: int) -> dict[str, int]:
@@ -160,7 +160,8 @@ class BucketLogStore:
         for chunk, body in self._download(self._list_backwards(function, since)):
             if len(lines) >= count and chunk.last < lines[-count].at:
                 break
-            lines = sorted([*_parse_new(chunk, body, since, lines), *lines], key=_sort_key)
+            last_lines = "\n".join(body.rsplit("\n", count + 1)[-count - 1 :])
+            lines = sorted([*_parse_new(chunk, last_lines, since, lines), *lines], key=_sort_key)[-count:]
         return lines[-count:]
 
     def _list_backwards(self, function: FunctionId, since: int) -> Iterator[_Chunk]:
@@ -179,24 +180,25 @@ class BucketLogStore:
             lambda chunk: chunk.last < until, heapq.merge(*listings, key=lambda chunk: chunk.last)
         )
 
-    def _download(self, chunks: Iterable[_Chunk]) -> Iterator[tuple[_Chunk, bytes | None]]:
-        """Yield objects in order with their content, which is requested in parallel."""
+    def _download(self, chunks: Iterable[_Chunk]) -> Iterator[tuple[_Chunk, str]]:
+        """Yield objects in order with their text, which is requested in parallel."""
         remaining, count = iter(chunks), _FIRST_READS
         while batch := list(islice(remaining, count)):
             with self._system.executor(len(batch), "stored-log") as threads:
                 bodies = list(threads.map(self._objects.get, [chunk.key for chunk in batch]))
-            yield from zip(batch, bodies, strict=True)
+            for chunk, body in zip(batch, bodies, strict=True):
+                yield chunk, gzip.decompress(body or b"").decode()
             count = _MAX_READS
 
 
-def _parse_new(chunk: _Chunk, body: bytes | None, since: int, known: Sequence[PodLine]) -> list[PodLine]:
+def _parse_new(chunk: _Chunk, body: str, since: int, known: Sequence[PodLine]) -> list[PodLine]:
     """Return an object's lines, skipping known ones. A slow collector may store lines twice."""
     overlap = {line for line in known if line.pod == chunk.pod and line.at <= chunk.last}
     return [line for line in _parse(chunk, body) if line.at > since and line not in overlap]
 
 
-def _parse(chunk: _Chunk, body: bytes | None) -> Iterator[PodLine]:
-    for line in gzip.decompress(body or b"").decode().split("\n")[:-1]:
+def _parse(chunk: _Chunk, body: str) -> Iterator[PodLine]:
+    for line in body.split("\n")[:-1]:
         at, _, message = line.partition(" ")
         yield PodLine(int(at), chunk.pod, chunk.revision, message)
 

@@ -30,9 +30,8 @@ class DroppedRecords:
 
     def count(self, query: Query, now: datetime.datetime) -> int:
         """Return how many records of a query's functions were dropped within WINDOW."""
-        tenant_id, name = query.third_party_id, query.parser_id
         return sum(
             drop.items
-            for drop in self._budget.list_dropped(tenant_id)
-            if drop.at > (now - WINDOW).timestamp() and drop.function.matches(tenant_id, name)
+            for drop in self._budget.list_dropped(query.third_party_id)
+            if drop.at > (now - WINDOW).timestamp() and query.includes(drop.function)
         )

@@ -1,4 +1,4 @@
-"""Stores the recent invocations of each function, and lists them together with its runs.
+"""Stores the recent invocations of each function.
 
     runs/calls/{ID prefix}/{tenant}/{parser}           the invocations whose IDs have the prefix
     runs/calls/{ID prefix}/_recent/{tenant}/{parser}   the newest ones, until there are enough to move
@@ -12,12 +12,13 @@ invocations with the event and the response. They send these records to `receive
 untrusted.
 """
 
+import contextlib
 import datetime
 import json
 import logging
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from itertools import chain
 from typing import Any, Final
 
 from automation.api_types.rollouts import ReplayedInvocationJson
@@ -39,9 +40,8 @@ from automation.runs.invocation_records import (
     merge_invocations,
 )
 from automation.runs.record import Run
-from automation.runs.redaction import redact_run
 from automation.runs.starts import summarize_starts
-from automation.runs.store import MAX_LIMIT, Page, Query, RunStore
+from automation.runs.store import Query
 from automation.settings import AutomationSettings
 from components.manifests import job_run
 from components.manifests.containers import plain_values
@@ -49,8 +49,6 @@ from kn_common.system import REAL, System
 
 Json = Mapping[str, Any]
 
-MAX_LISTED_FUNCTIONS: Final = 20
-"""A list across functions includes the invocations of this many recently invoked functions."""
 MAX_RECENT: Final = 300
 _SAMPLES_PER_MOVE: Final = 60
 _MAX_RECENT_BYTES: Final = 128 * 1024
@@ -62,34 +60,7 @@ _HISTORY_KEYS: Final = (*_RECENTLY_INVOKED.tenant_keys, TenantKeys(_INVOCATIONS_
 TENANT_KEYS: Final = (*_HISTORY_KEYS, TenantKeys(_REPLAY_REPORTS_PREFIX))
 EVICTABLE: Final = tuple(keys.prefix for keys in _HISTORY_KEYS)
 """The prefixes of histories, after those of their indexes."""
-_MAX_KEY_CHARACTER: Final = "~"
-"""Sorts after every other character in a key."""
 _LOG: Final = logging.getLogger(__name__)
-
-
-@dataclass(frozen=True, kw_only=True)
-class RunFilter:
-    """Filters runs and invocations."""
-
-    with_data: bool
-    """Whether the reader may see events and responses. Hidden data is not searched."""
-    text: str = ""
-    """Text to find in the event, response or error. Case and JSON spacing are ignored."""
-    slowest: bool = False
-    """Whether to sort by duration. The result is a single page."""
-    states: frozenset[str] = frozenset()
-    """The states to include. Empty for all."""
-    since: datetime.datetime | None = None
-
-    def matches(self, run: Run) -> bool:
-        """Whether a run has one of the states, is recent enough, and contains the text."""
-        if (self.states and run.state not in self.states) or (self.since and run.listed_at < self.since):
-            return False
-        entry = run.entry
-        texts = (*vars(entry.event).values(), entry.correlation_id, entry.message, run.data, entry.result)
-        return not self.text or any(
-            _normalize_for_search(self.text) in _normalize_for_search(text) for text in texts
-        )
 
 
 class InvocationHistory:
@@ -101,7 +72,6 @@ class InvocationHistory:
         self,
         objects: ObjectStore,
         logs: PodLogs,
-        runs: RunStore,
         state: Callable[[FunctionId], FunctionState],
         buffered: Callable[[FunctionState], Iterable[InvocationRecord]],
         settings: AutomationSettings,
@@ -111,7 +81,6 @@ class InvocationHistory:
         self._system = system
         self._objects = objects
         self._logs = logs
-        self._runs = runs
         self._get_state = state
         self._buffered = buffered
         self._settings = settings
@@ -180,47 +149,6 @@ class InvocationHistory:
         ]
         return matches[0] if len(matches) == 1 else None
 
-    def page(self, query: Query, wanted: RunFilter) -> Page:
-        """Return one page of runs and invocations. A failed invocation is listed as its run, if any."""
-        needs_full_scan = bool(wanted.text or wanted.slowest or wanted.states)
-        recorded = self._runs.page(replace(query, limit=MAX_LIMIT) if needs_full_scan else query)
-        runs = {run.id: run for run in recorded.runs}
-        functions = self.list_recently_invoked(query, MAX_LISTED_FUNCTIONS)
-        for invocation in self.read_as_runs(functions, query.correlation_id, with_data=wanted.with_data):
-            run = runs.get(invocation.entry.run_id)
-            runs[invocation.entry.run_id] = (
-                replace(run, data=run.data or invocation.data) if run else invocation
-            )
-        by_key = {
-            record.sort_key(run, of_one=query.is_single_function): run
-            for run in runs.values()
-            if wanted.matches(redact_run(run) if wanted.text and not wanted.with_data else run)
-        }
-        if wanted.slowest:
-            slowest_first = sorted(by_key.values(), key=lambda run: -(run.entry.duration_ms or 0))
-            return Page(runs=tuple(slowest_first[: query.limit]))
-        # Entries after the last run that was read belong to the next page.
-        page_keys = sorted(
-            key for key in by_key if query.after < key < (recorded.after or _MAX_KEY_CHARACTER)
-        )
-        after = (
-            page_keys[query.limit - 1] + _MAX_KEY_CHARACTER
-            if len(page_keys) > query.limit
-            else recorded.after
-        )
-        if wanted.since and after > record.reverse_timestamp(wanted.since) + _MAX_KEY_CHARACTER:
-            after = ""  # All further runs are older.
-        page_runs = [by_key[key] for key in page_keys[: query.limit]]
-        if query.after or recorded.after:  # the run of a failed invocation may be on another page
-            page_runs = [
-                candidate
-                for candidate in page_runs
-                if candidate.succeeded_first_try
-                or candidate.id == candidate.entry.run_id
-                or not self._runs.find(candidate.entry.run_id)
-            ]
-        return Page(runs=tuple(page_runs), after=after)
-
     def save_report(self, function: FunctionId, report: Json) -> None:
         """Store the per-invocation results of a replay test, replacing the previous report."""
         self._objects.put(report_key(function), json.dumps(report).encode(), "application/json")
@@ -273,7 +201,7 @@ class InvocationHistory:
             invocations, history_settings_of(state.deployment, self._settings), self._now(), retention
         )
 
-    def _list_safely(self, function: FunctionId) -> list[InvocationRecord]:
+    def list_safely(self, function: FunctionId) -> list[InvocationRecord]:
         """Return a function's invocations for a shared list. Empty if its data cannot be read."""
         try:
             return self.list_invocations(function)
@@ -299,25 +227,27 @@ class InvocationHistory:
             return [
                 invocation.run(function, with_data=with_data)
                 for function, invocations in zip(
-                    functions, threads.map(self._list_safely, functions), strict=True
+                    functions, threads.map(self.list_safely, functions), strict=True
                 )
                 for invocation in invocations
                 if correlation_id in ("", invocation.correlation_id)
             ]
 
-    def list_recently_invoked(self, query: Query, limit: int) -> Sequence[FunctionId]:
-        """Return the functions of a query that were invoked last."""
-        if query.third_party_id and query.parser_id:
-            return [FunctionId(query.third_party_id, query.parser_id)]
+    def list_recently_invoked(self, query: Query, limit: int) -> tuple[Sequence[FunctionId], bool]:
+        """Return the functions of a query that were invoked last, and whether there may be others."""
+        if query.function:
+            return [*filter(query.includes, [query.function])], False
+        scan = Scan(_RECENTLY_INVOKED.read(self._objects, query.third_party_id))
+        # The first invocations of a running function may not be stored yet.
+        running = list[FunctionId]()
+        with contextlib.suppress(PlatformError):
+            running += map(FunctionId.from_labels, self._logs.pods(None))
         functions: dict[FunctionId, None] = {}
-        for function in map(
-            _function_from_key, Scan(_RECENTLY_INVOKED.read(self._objects, query.third_party_id))
-        ):
-            if function.matches(query.third_party_id, query.parser_id):
-                functions[function] = None
-            if len(functions) == limit:
+        for function in filter(query.includes, chain(map(_function_from_key, scan), running)):
+            functions[function] = None
+            if len(functions) > limit:
                 break
-        return list(functions)
+        return list(functions)[:limit], len(functions) > limit or bool(scan.cut_after)
 
 
 def has_invocation_history(pod: Json) -> bool:
@@ -351,7 +281,3 @@ def _hour_of(function: FunctionId, invocation: InvocationRecord) -> int:
 
 def _function_from_key(key: str) -> FunctionId:
     return FunctionId(*key.split("/")[-2:])
-
-
-def _normalize_for_search(text: str) -> str:
-    return text.casefold().replace('": ', '":').replace(', "', ',"')

@@ -83,16 +83,8 @@ class InvocationRecord:
             causation_id=self.causation_id,
             result=sample.get("answer", ""),
         )
-        return Run(
-            id=self.id_for(function),
-            function=function,
-            state=entry.kind,
-            entry=entry,
-            began_at=at - datetime.timedelta(milliseconds=self.ms),
-            ended_at=at,
-            attempts=1,
-            more=0,
-            history=(entry,),
+        return replace(
+            Run.of_invocation(self.id_for(function), entry),
             data=_handler_input(sample),
             withholds_data=self.sample is not None and not with_data,
         )

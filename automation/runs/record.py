@@ -113,10 +113,14 @@ class TriggeringEvent:
         names = cls.__dataclass_fields__
         return cls(**{name: str(event.get(name) or "")[:_MAX_ATTRIBUTE_CHARACTERS] for name in names})
 
+    @property
+    def sent_source(self) -> str:
+        """The source that the sender set. See `rerun_source`."""
+        return self.source.partition(_RERUN)[0]
+
     def as_json(self) -> RunEventJson:
         """Return the attributes as JSON for the REST API."""
-        source = self.source.partition(_RERUN)[0]
-        return {"id": self.id, "source": source, "type": self.type, "subject": self.subject or None}
+        return {"id": self.id, "source": self.sent_source, "type": self.type, "subject": self.subject or None}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -300,6 +304,26 @@ class Run:
     known_frames: tuple[Frame, ...] | None = None
     """Frames of a stack trace that was removed."""
 
+    @classmethod
+    def of_invocation(cls, run: str, entry: Entry) -> Self:
+        """Return the run of an invocation that has no stored entries."""
+        return cls(
+            id=run,
+            function=entry.function,
+            state=entry.kind,
+            entry=entry,
+            began_at=entry.at - datetime.timedelta(milliseconds=entry.duration_ms or 0),
+            ended_at=entry.at,
+            attempts=1,
+            more=0,
+            history=(entry,),
+        )
+
+    def completed_by(self, other: "Run") -> "Run":
+        """Return the run with the data and the subject from another record of it. Pods report neither."""
+        event = replace(self.entry.event, subject=self.entry.event.subject or other.entry.event.subject)
+        return replace(self, data=self.data or other.data, entry=replace(self.entry, event=event))
+
     @cached_property
     def frames(self) -> tuple[Frame, ...]:
         """The frames of the failure in the function's own code, innermost last."""
@@ -403,7 +427,7 @@ class Run:
             **summary,
             "error": {**summary["error"], "stack": self.entry.stack},
             "result": untrusted_json.loads_or_text(result) if result else None,
-            "lines": [_line_json(at, text, is_shared=self.kind != JOB) for at, text in self.entry.lines],
+            "lines": [line_json(at, text, is_shared=self.kind != JOB) for at, text in self.entry.lines],
             "history": [
                 {
                     "at": entry.at.isoformat(),
@@ -462,6 +486,13 @@ def event_key(run: str) -> str:
 def claim_key(run: str) -> str:
     """Return the key that a retry of a stored invocation must change before it starts."""
     return f"{ROOTS[0]}{entries_prefix(run)}retry.json"
+
+
+def payload_of(message: bytes) -> Any:
+    """Return a stored event's payload, or its raw text if it is nested too deeply to show."""
+    event = untrusted_json.loads_or_text(message.decode("utf-8", "replace"))
+    data = event.get("data") if isinstance(event, dict) else event
+    return data.get("payload") if isinstance(data, dict) else data
 
 
 def fold(
@@ -575,7 +606,7 @@ def _fold_durable(history: list[Entry]) -> Run:
     )
 
 
-def _line_json(at: int, text: str, *, is_shared: bool) -> LogLineJson:
+def line_json(at: int, text: str, *, is_shared: bool) -> LogLineJson:
     """Return a log line as JSON. `is_shared` means that its pod also runs other invocations."""
     message, timestamp = lines.parse_message(text), datetime.datetime.fromtimestamp(at / 10**9, datetime.UTC)
     line: LogLineJson = {"time": timestamp.isoformat(), "level": message.level, "text": message.text}

@@ -6,7 +6,7 @@ import heapq
 import logging
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from itertools import filterfalse, islice, takewhile
 from typing import Final
@@ -16,6 +16,7 @@ from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.errors import PlatformError
 from automation.events import model
+from automation.events.function_filter import FunctionFilter
 from automation.events.model import FunctionId
 from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.ports import ObjectStore
@@ -50,15 +51,14 @@ _SAMPLE_INTERVAL: Final = datetime.timedelta(hours=1)
 _ENTRY_INODES: Final = 3
 _INDEX_KEY_INODES: Final = 5
 """On a file system, each `/` in a key is a folder."""
+_OLDER_RUNS: Final = "an old run from a rare source may be missing; to read all, search the runs for this ID"
 _LOG: Final = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, kw_only=True)
-class Query:
+class Query(FunctionFilter):
     """Selects runs. An empty string matches everything."""
 
-    third_party_id: str = ""
-    parser_id: str = ""
     correlation_id: str = ""
     limit: int = DEFAULT_LIMIT
     after: str = ""
@@ -67,7 +67,7 @@ class Query:
     @property
     def is_single_function(self) -> bool:
         """Whether it reads the list of one function."""
-        return bool(self.third_party_id and self.parser_id and not self.correlation_id)
+        return bool(self.function and not self.correlation_id)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -79,6 +79,8 @@ class Page:
     """Cursor for the next page. Empty on the last page."""
     dropped_records: int = 0
     """Invocation records of these functions that were dropped in the last day. Set on the first page."""
+    notes: tuple[str, ...] = ()
+    """What no page of a search includes, and how to search it."""
 
 
 class RunStore:
@@ -200,6 +202,35 @@ class RunStore:
     def find_all(self, ids: Iterable[str]) -> tuple[Run, ...]:
         """Return the runs with these IDs that are still stored."""
         return tuple(filter(None, self._threads.map(self.find, ids)))
+
+    def find_by_event(self, query: Query, event_id: str) -> Page:
+        """Return the runs of an event, without reading all others.
+
+        No index has event IDs, but a run's ID follows from its function, its event's ID and its source.
+        Senders use few sources, which the latest runs tell.
+        """
+        prefix, scan = _list_prefix(query), self._scan(query)
+        indexed = {
+            item.run_id: item.function for item in _latest_entries((prefix + name for name in scan), query)
+        }
+        latest = {function: run_id for run_id, function in reversed(indexed.items())}
+        sample = self.find_all({*islice(indexed, DEFAULT_LIMIT), *islice(latest.values(), MAX_LIMIT)})
+        sources = {run.entry.event.sent_source for run in sample}
+        ids = indexed.keys() & {
+            record.run_id(name, source, event_id) for name in latest for source in sources
+        }
+        if scan.cut_after:
+            ids |= {record.run_id(run.function, run.entry.event.sent_source, event_id) for run in sample}
+        runs = {run.id: run for run in sample if run.entry.event.id == event_id}
+        runs |= {run.id: run for run in self.find_all(ids - runs.keys())}
+        # The retries of a durable run have its correlation ID.
+        for correlation_id in {
+            run.entry.correlation_id for run in runs.values() if run.kind == record.DURABLE
+        }:
+            related = self.page(replace(query, correlation_id=correlation_id, limit=MAX_LIMIT)).runs
+            runs |= {run.id: run for run in related if run.entry.event.id == event_id}
+        is_certain = not scan.cut_after and (runs or len(sample) == len(indexed))
+        return Page(runs=tuple(runs.values()), notes=() if is_certain else (_OLDER_RUNS,))
 
     def dismiss(self, ids: Iterable[str], by: str) -> int:
         """Mark the failed invocations among these runs as cancelled, and return their number."""
@@ -339,8 +370,7 @@ def _latest_entries(keys: Iterable[str], query: Query) -> Iterator[IndexEntry]:
     """Yield each run of a query once, by its latest entry."""
     seen = set[str]()
     for index_entry in map(IndexEntry.of, keys):
-        is_selected = index_entry.function.matches(query.third_party_id, query.parser_id)
-        if is_selected and index_entry.run_id not in seen:
+        if query.includes(index_entry.function) and index_entry.run_id not in seen:
             seen.add(index_entry.run_id)
             yield index_entry
 
@@ -366,7 +396,7 @@ def _list_prefix(query: Query) -> str:
     if query.correlation_id:
         return model.correlated_folder(query.correlation_id)
     if query.is_single_function:
-        return f"{record.BY_FUNCTION}{query.third_party_id}/{query.parser_id}/"
+        return f"{record.BY_FUNCTION}{query.function}/"
     return record.LATEST
 
 
@@ -391,6 +421,14 @@ class Runs:
         """Return a run, or None if it does not exist."""
         return await self._readers.run(lambda: self._store.find_and_repair(run_id), requester())
 
+    async def find_all(self, ids: Iterable[str]) -> tuple[Run, ...]:
+        """See `RunStore.find_all`."""
+        return await self._readers.run(lambda: self._store.find_all(ids), requester())
+
+    async def find_by_event(self, query: Query, event_id: str) -> Page:
+        """See `RunStore.find_by_event`."""
+        return await self._readers.run(lambda: self._store.find_by_event(query, event_id), requester())
+
     async def event(self, run_id: str) -> bytes | None:
         """Return a run's original event, or None if it was not stored."""
         return await self._readers.run(lambda: self._store.event(run_id), requester())
@@ -407,10 +445,6 @@ class Runs:
         except PlatformError as error:
             extra = {"kl_run": entries[0].run_id, "kl_error": error.message}
             _LOG.warning("failed to record an invocation as a run", extra=extra)
-
-    async def find_all(self, ids: Iterable[str]) -> tuple[Run, ...]:
-        """See `RunStore.find_all`."""
-        return await self._readers.run(lambda: self._store.find_all(ids), requester())
 
     async def claim_retry(self, run: Run, entry: Entry) -> bool:
         """See `RunStore.claim_retry`."""

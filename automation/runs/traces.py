@@ -34,7 +34,7 @@ def find_trace(run: Run, functions: FunctionList, store: RunStore, history: Invo
     searched = [function for function in listed if function.third_party_id == tenant]
     has_more_functions = len(searched) > MAX_FUNCTIONS
     if has_more_functions:
-        searched = list(history.list_recently_invoked(Query(third_party_id=tenant), MAX_FUNCTIONS))
+        searched = list(history.list_recently_invoked(Query(third_party_id=tenant), MAX_FUNCTIONS)[0])
     invocations = history.read_as_runs(searched, correlation_id, with_data=False)
     recorded = store.page(Query(third_party_id=tenant, correlation_id=correlation_id, limit=MAX_LIMIT))
     # A failed invocation is in both. Its run has all attempts.

@@ -86,6 +86,11 @@ class Service(Transport):
             return ids_of(name)
         return {"third_party_id": qualify_tenant(self.settings.third_party, self.settings)}
 
+    def select_scope(self, tenant: str) -> dict[str, str]:
+        """Return the query parameters for a tenant, if any, and for the stage that the user has specified."""
+        stage = (self.settings.stage or stages.PRODUCTION) if "stage" in self.settings.origins else ""
+        return {"third_party_id": tenant and qualify_tenant(tenant, self.settings), "stage": stage}
+
     def is_in_stage(self, record: OwnedJson) -> bool:
         """Return whether a function, a run or a similar record belongs to the selected stage."""
         return is_in_stage(record["third_party_id"], self.settings)

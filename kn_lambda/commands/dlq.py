@@ -8,7 +8,6 @@ from argparse import Namespace
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
-from automation.api_types.runs import RunDetailsJson
 from automation.api_types.status import ConditionJson
 from automation.functions.texts import pluralize
 from components import stages
@@ -17,11 +16,11 @@ from kn_lambda.api.connection import connect_service
 from kn_lambda.api.targets import announce_targets
 from kn_lambda.api.transport import build_path
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.project.function_names import require_tenant, select_scope
+from kn_lambda.project.function_names import ids_of, require_tenant, select_scope
 from kn_lambda.terminal.function_labels import add_stage_column, describe_target
 from kn_lambda.terminal.output import Output, format_pairs, sanitize, table
 from kn_lambda.terminal.prompts import confirm
-from kn_lambda.views.run_formatting import RUN_CHARACTERS, status_message
+from kn_lambda.views.run_formatting import RUN_CHARACTERS, first_line
 
 _PATH: Final = "/api/dlq"
 _MAX_BATCH: Final = 100
@@ -33,15 +32,26 @@ _EVERYTHING: Final = "all tenants and stages that the token can access"
 def list_dead_letters(args: Namespace, output: Output) -> None:
     """List dead letters, oldest first."""
     with connect_service(args) as service:
-        tenant_id = _listed_tenant(service)
-        page = service.get(f"{_PATH}/letters", count=_MAX_BATCH, **_selection(args, tenant_id))
-        runs = _print_dead_letters(service, page["letters"], output)
-    if not page["letters"]:
-        output.info(f"no dead letters found{_describe_scope(tenant_id)}")
-    elif page["total"] > len(page["letters"]):
+        name = args.name and service.qualify_name(args.name)
+        target = name or _listed_tenant(service)
+        letters, query = list[dict[str, Any]](), _selection(args, target)
+        while True:
+            count = max(1, min(args.limit - len(letters), _MAX_PURGE_BATCH))
+            page = service.get(f"{_PATH}/letters", count=count, **query)
+            letters += page["letters"]
+            if not page.get("next") or len(letters) >= args.limit:
+                break
+            query["after"] = page["next"]
+    runs = _print_dead_letters(letters, output)
+    if not letters:
+        output.info(f"no dead letters found{_describe_scope(target)}")
+    elif page["total"] > len(letters):
         output.info(
-            f"showing {len(page['letters'])} of {page['total']} dead letters{_describe_scope(tenant_id)}"
+            f"showing {len(letters)} of {page['total']} dead letters{_describe_scope(target)}; for all, add "
+            f"--limit {page['total']}"
         )
+    if page.get("complete") is False:
+        output.info("the queue was read only in part; run the command again")
     if runs:
         output.info(f"  next: kn-lambda runs show {runs[-1]}")
     output.info(
@@ -49,41 +59,28 @@ def list_dead_letters(args: Namespace, output: Output) -> None:
     )
 
 
-def _print_dead_letters(service: Service, letters: list[dict[str, Any]], output: Output) -> list[str]:
-    """Print dead letters and their recent failed invocations. Return the IDs of those runs."""
+def _print_dead_letters(letters: list[dict[str, Any]], output: Output) -> list[str]:
+    """Print dead letters, and return the IDs of their runs."""
     from automation.dead_letters import display
 
-    latest_runs = service.latest_runs() if any(map(display.run_of, letters)) else ()
-    runs_by_id = {run["id"]: run for run in latest_runs if _has_error(run)}
-    runs = [runs_by_id.get(display.run_of(letter)) for letter in letters]
+    runs = [display.run_of(letter)[:RUN_CHARACTERS] for letter in letters]
     rows = [
         (
             letter["id"][:12],
             display.function_of(letter),
+            letter["event_id"],
             display.title_of(letter),
-            run and run["id"][:RUN_CHARACTERS],
+            run,
             output.age(letter["kept_at"]),
             letter["replays"],
             letter["cause"],
-            status_message(run) if run else display.describe_cause(letter).lower(),
+            first_line(letter.get("error") or display.describe_cause(letter).lower()),
         )
         for letter, run in zip(letters, runs, strict=True)
     ]
-    text = table(
-        *add_stage_column(("ID", "FUNCTION", "EVENT", "RUN", "AGE", "REPLAYS", "CAUSE", "MESSAGE"), rows)
-    )
-    output.result(list(map(_for_json_output, letters)), text, [letter["id"] for letter in letters])
-    return [run["id"][:RUN_CHARACTERS] for run in runs if run]
-
-
-def _has_error(run: Mapping[str, Any] | None) -> bool:
-    """Return whether a run can explain a dead letter. A healthy run belongs to another event with its ID."""
-    return bool(run and run["error"]["message"])
-
-
-def _for_json_output(letter: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a dead letter without `call`, which is only used for display."""
-    return {name: value for name, value in letter.items() if name != "call"}
+    titles = ("ID", "FUNCTION", "EVENT ID", "EVENT", "RUN", "AGE", "REPLAYS", "CAUSE", "MESSAGE")
+    output.result(letters, table(*add_stage_column(titles, rows)), [letter["id"] for letter in letters])
+    return list(filter(None, runs))
 
 
 def show(args: Namespace, output: Output) -> None:
@@ -94,23 +91,23 @@ def show(args: Namespace, output: Output) -> None:
         letter = service.get(
             build_path("api", "dlq", "letters", _find_letter(service, args)["id"]), **_queue_parameter(args)
         )
-        run = display.run_of(letter)[:RUN_CHARACTERS]
-        has_run = run and _has_error(service.find_as(RunDetailsJson, build_path("runs", run)))
+    run = display.run_of(letter)[:RUN_CHARACTERS]
     data, poison = display.data_of(letter), " --poison" if args.poison else ""
     details = {
         "function": stages.format_name(display.function_of(letter)),
         "event": ", ".join(dict.fromkeys((display.kind_of(letter), display.title_of(letter)))),
+        "event ID": letter["event_id"],
         "dead-lettered": output.format_time(letter["kept_at"]),
         "replays": letter["replays"] or None,
         "cause": f"{display.describe_cause(letter).lower()} ({letter['cause']})",
         "response": display.error_of(letter) or letter["error_data"],
         "data": None if data is None else json.dumps(data, ensure_ascii=False),
-        "run": run if has_run else None,
+        "run": run or None,
     }
-    output.result(_for_json_output(letter), format_pairs(details), [letter["id"]])
+    output.result(letter, format_pairs(details), [letter["id"]])
     if letter.get("data_withheld"):
         output.info("  viewing the data and the error text requires the `data` permission")
-    if has_run:
+    if run:
         output.info(f"  next: kn-lambda runs show {run}")
     output.info(f"  to replay it: kn-lambda dlq replay {letter['id'][:12]}{poison}")
 
@@ -179,6 +176,15 @@ def _announce_selection(service: Service, args: Namespace, output: Output) -> tu
     """Name what a command changes. Return a single dead letter's full ID, and the request's selection."""
     from automation.dead_letters import display
 
+    if _names_function(args):
+        name = service.qualify_name(args.letter)
+        if "/" not in args.letter and not service.find_function(name):  # It may be a mistyped ID.
+            message = (
+                f"{args.letter} is neither a dead letter's ID nor a function; for a deleted one, use {name}"
+            )
+            raise CommandError(message, Exit.UNKNOWN, "dlq ls")
+        announce_targets(service, args, [name])
+        return "", _selection(args, name)
     if args.letter:
         letter = _find_letter(service, args)
         function = display.function_of(letter) if "type" in letter else ""
@@ -196,7 +202,7 @@ def _print_dry_run(
 ) -> None:
     """List the dead letters that a command would affect."""
     page = service.get(f"{_PATH}/letters", count=min(limit, _MAX_PURGE_BATCH), **selection)
-    _print_dead_letters(service, page["letters"], output)
+    _print_dead_letters(page["letters"], output)
     output.info(f"{min(limit, page['total'])} of {page['total']} dead letters would be {action}")
 
 
@@ -210,7 +216,10 @@ def _confirm_selection(
     if count:
         letters = "1 dead letter" if count == 1 else f"{count} dead letters"
         cause_suffix = f" with cause {args.cause}" if args.cause else ""
-        scope = "" if args.letter else _describe_scope(select_scope(args, service.settings))
+        if _names_function(args):
+            scope = _describe_scope(service.qualify_name(args.letter))
+        else:
+            scope = "" if args.letter else _describe_scope(select_scope(args, service.settings))
         confirm(question.format(letters + cause_suffix) + scope, args, output)
     if total > count:
         remedy = "add --all" if limit == _MAX_BATCH else "run it again"
@@ -223,11 +232,13 @@ def _queue_parameter(args: Namespace) -> dict[str, str]:
     return {"place": "poison"} if args.poison else {}
 
 
-def _selection(args: Namespace, tenant_id: str) -> dict[str, str]:
-    """Return the request fields that select dead letters. All stages share the queue."""
-    filters = {"cause": args.cause, "tenant": tenant_id}
+def _selection(args: Namespace, target: str) -> dict[str, str]:
+    """Return the request fields that select the dead letters of a function, of a tenant's stage, or all."""
+    ids = ids_of(target) if "/" in target else {}
+    filters = {"cause": args.cause, "tenant": "" if ids else target}
     expression = ",".join(f"{key}={value}" for key, value in filters.items() if value)
-    return {**_queue_parameter(args), **({"filter": expression} if expression else {})}
+    fields = {**_queue_parameter(args), **ids, "event_id": args.event, "filter": expression}
+    return {name: value for name, value in fields.items() if value}
 
 
 def _listed_tenant(service: Service) -> str:
@@ -236,8 +247,10 @@ def _listed_tenant(service: Service) -> str:
     return require_tenant(settings) if "stage" in settings.origins or settings.tenant_flag else ""
 
 
-def _describe_scope(tenant_id: str) -> str:
-    return f" in {describe_target(tenant_id) if tenant_id else _EVERYTHING}"
+def _describe_scope(target: str) -> str:
+    if "/" in target:
+        return f" of {stages.format_name(target)}"
+    return f" in {describe_target(target) if target else _EVERYTHING}"
 
 
 def scope_conditions(service: Service, conditions: Iterable[ConditionJson]) -> Iterator[ConditionJson]:
@@ -250,7 +263,7 @@ def scope_conditions(service: Service, conditions: Iterable[ConditionJson]) -> I
         line = f"{condition['line']} (all tenants and stages)"
         with contextlib.suppress(CommandError):  # The total is still worth showing.
             if tenant_id := _listed_tenant(service):
-                selection = _selection(Namespace(cause="", poison=is_poison), tenant_id)
+                selection = _selection(Namespace(cause="", event="", poison=is_poison), tenant_id)
                 response = service.request(
                     "GET", f"{_PATH}/letters", query={"count": 1, **selection}, repeatable=False
                 )
@@ -263,9 +276,15 @@ def scope_conditions(service: Service, conditions: Iterable[ConditionJson]) -> I
             yield {**condition, "line": line}
 
 
+def _names_function(args: Namespace) -> bool:
+    """Whether the argument is a function. One whose name is hexadecimal needs its tenant, as `acme/cafe`."""
+    return bool(args.letter.strip("0123456789abcdef"))
+
+
 def _require_one_choice(args: Namespace) -> None:
-    if args.letter and args.cause:
-        raise CommandError("specify either a dead letter ID or --cause, not both", Exit.USAGE_ERROR, "dlq ls")
+    if args.letter and not _names_function(args) and (args.cause or args.event):
+        flag = "--cause" if args.cause else "--event"
+        raise CommandError(f"specify either a dead letter ID or {flag}, not both", Exit.USAGE_ERROR, "dlq ls")
 
 
 def _find_letter(service: Service, args: Namespace) -> Mapping[str, Any]:

@@ -1,4 +1,4 @@
-"""`logs`: prints the logs of a function or a stage, or all lines with a correlation ID."""
+"""`logs`: prints the logs of a function or a stage, or the lines of an event or a correlation ID."""
 
 import json
 from argparse import Namespace
@@ -12,7 +12,7 @@ from kn_lambda.api.client import Service
 from kn_lambda.api.connection import connect_service
 from kn_lambda.api.transport import build_path, function_path
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.project.function_names import name_of, require_tenant
+from kn_lambda.project.function_names import ids_of, name_of, require_tenant
 from kn_lambda.terminal.flags import parse_duration
 from kn_lambda.terminal.function_labels import describe_target
 from kn_lambda.terminal.output import Output, sanitize
@@ -29,8 +29,8 @@ def logs(args: Namespace, output: Output) -> None:
             "logs --help",
         )
     with connect_service(args) as service:
-        if args.correlation:
-            _print_correlated(service, args, since, output)
+        if args.correlation or args.event:
+            _print_search(service, args, since, output)
             return
         if args.everywhere:
             tenant_id = require_tenant(service.settings)
@@ -67,20 +67,29 @@ def _measure_names(service: Service, tenant_id: str, output: Output) -> int:
     return max(map(len, names), default=0)
 
 
-def _print_correlated(service: Service, args: Namespace, since: int | None, output: Output) -> None:
-    """Print the lines with a correlation ID, from all functions or from one."""
+def _print_search(service: Service, args: Namespace, since: int | None, output: Output) -> None:
+    """Print the lines of an event or a correlation ID, from all selected functions."""
     if args.follow or args.tail or args.revision:
         raise CommandError(
-            "--correlation cannot be combined with --follow, --tail or --revision; use --since or --grep",
+            f"{'--event' if args.event else '--correlation'} cannot be combined with --follow, --tail or "
+            "--revision; use --since or --grep",
             Exit.USAGE_ERROR,
             "logs --help",
         )
-    function_filter = service.qualify_name(args.name) if args.name else None
-    result = service.get("/logs", correlation_id=args.correlation, since=since)
+    query: dict[str, object] = {"correlation_id": args.correlation, "event_id": args.event, "since": since}
+    query |= (
+        ids_of(service.qualify_name(args.name))
+        if args.name
+        else service.select_scope(service.settings.tenant_flag)
+    )
+    pages = [service.get("/logs", **query)]
+    while cursor := pages[-1].get("continue"):
+        pages.append(service.get("/logs", **query, **{"continue": cursor}))
     lines = [
         (stages.format_name(name_of(line)), line)
-        for line in (result["lines"] if function_filter else service.restrict_to_stage(result["lines"]))
-        if _contains(line, args.grep) and function_filter in (None, name_of(line))
+        for page in reversed(pages)
+        for line in page["lines"]
+        if _contains(line, args.grep)
     ]
     width = max((len(name) for name, _ in lines), default=0)
     for name, line in lines:
@@ -88,12 +97,12 @@ def _print_correlated(service: Service, args: Namespace, since: int | None, outp
     if any(line.get("uncertain") for _, line in lines):
         output.info(UNCERTAIN_NOTE)
     if not lines:
-        output.info(
-            f"no logs with correlation ID {sanitize(args.correlation)} in the last {args.since or 'hour'}"
-        )
+        wanted = f"event ID {args.event}" if args.event else f"correlation ID {args.correlation}"
+        with_text = f" containing {args.grep}" if args.grep else ""
+        output.info(sanitize(f"no logs with {wanted}{with_text} in the last {args.since or 'hour'}"))
         output.info("  to search further back, use --since 12h")
-    if not result["complete"]:
-        output.info("the search was incomplete; try a shorter period with --since")
+    for note in dict.fromkeys(note for page in pages for note in page.get("notes", ())):
+        output.info(f"the search was incomplete: {sanitize(note)}")
 
 
 def _contains(line: Mapping[str, Any], text: str) -> bool:

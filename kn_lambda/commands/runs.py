@@ -1,23 +1,27 @@
 """`runs ls|show|logs|cancel|callback`: manage invocations, Jobs and durable runs."""
 
 import json
+import re
 from argparse import Namespace
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, islice
 from shlex import quote
 from typing import Any, Final
 
-from automation.api_types.runs import RunDetailsJson, RunJson, RunListJson, TraceJson
+from automation.api_types.runs import EventStatusJson, RunDetailsJson, RunJson, RunListJson, TraceJson
 from automation.functions import texts
+from components import stages
 from kn_lambda.api.client import Service
 from kn_lambda.api.connection import connect_service
 from kn_lambda.api.transport import build_path
 from kn_lambda.deployments import dry_runs
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.project.function_names import current_function_name, name_of
+from kn_lambda.project.function_names import current_function_name, listed_stage, name_of
 from kn_lambda.terminal.event_data import read_data
+from kn_lambda.terminal.flags import parse_duration
 from kn_lambda.terminal.function_labels import add_stage_column, label_functions
 from kn_lambda.terminal.output import Output, sanitize, table
+from kn_lambda.views.event_status import print_event
 from kn_lambda.views.run_formatting import (
     ACTIVE_STATES,
     RUN_CHARACTERS,
@@ -35,7 +39,8 @@ from kn_lambda.views.run_formatting import (
 
 _MAX_SEARCHED: Final = 1000
 """Number of recent runs to search for failed invocations."""
-_MIN_EVENT_ID_LENGTH, _MAX_SEARCH_LENGTH = 4, 200
+_RUN_ID: Final = re.compile("[0-9a-f]{6,16}")
+_UUID_PREFIX: Final = re.compile("[0-9a-f]{8}")
 _BOOLEAN_WORDS: Final = {"yes": "true", "y": "true", "no": "false", "n": "false"}
 _INVOCATION_END_MARKER: Final = "the event was "
 """Text in the runtime's last log line for an invocation."""
@@ -43,41 +48,49 @@ _INVOCATION_END_MARKER: Final = "the event was "
 
 def list_runs(args: Namespace, output: Output) -> None:
     """List runs, newest first: failed and recent invocations, Jobs and durable runs."""
-    is_selected = args.name or args.everywhere or args.correlation
+    is_selected = args.name or args.everywhere or args.correlation or args.event
     folder_function = "" if is_selected else current_function_name(args.third_party or "")
-    options = {"all": args.all and "true", "slowest": args.slow and "true", "text": args.grep}
+    options = {"all": args.all and "true", "slowest": args.slow and "true", "text": args.grep.strip()}
+    options["event_id"] = args.event
     filters = {name: value for name, value in options.items() if value}
     with connect_service(args) as service:
         function = service.qualify_name(args.name or folder_function) if args.name or folder_function else ""
         limit = max(args.limit, _MAX_SEARCHED) if args.state else args.limit
         selection = service.select_functions(function)
+        if not function:
+            selection["stage"] = listed_stage(service.settings) or stages.PRODUCTION
         pages = service.pages(
             RunListJson, "/runs", limit, **selection, correlation_id=args.correlation, **filters
         )
         first_page = next(pages)
-        listed = (run for page in chain([first_page], pages) for run in page["runs"])
-        runs = islice(listed if function else filter(service.is_in_stage, listed), max(limit, 0))
+        runs = islice((run for page in chain([first_page], pages) for run in page["runs"]), max(limit, 0))
         matching = list(islice((run for run in runs if args.state in ("", run["state"])), max(args.limit, 0)))
     (_print_invocations if filters else _print_runs)(matching, output)
     if dropped := first_page.get("dropped_records"):
         output.info(f"  this list is incomplete; invocation records dropped in the last 24 hours: {dropped}")
         output.info("  records are dropped under overload, and above the storage limit `tenantLogsMib`")
+    for note in first_page.get("notes", ()):
+        output.info(f"  this list is incomplete: {sanitize(note)}")
+    suffix = f" with correlation ID {sanitize(args.correlation)}" if args.correlation else ""
     if folder_function:
         output.info(f"  showing runs of {function}; for all functions: kn-lambda runs ls -A")
     if matching:
         output.info(f"  next: kn-lambda runs show {matching[0]['id'][:RUN_CHARACTERS]}")
     elif args.state:
-        output.info(f"no runs found in state {texts.display_term(args.state)}")
-    elif args.grep:
-        output.info("no recorded invocation contains this text")
+        output.info(f"no runs found in state {texts.display_term(args.state)}{suffix} among the last {limit}")
+    elif args.event:
+        output.info(
+            f"no run of this event is recorded; see: kn-lambda runs show {sanitize(quote(args.event))}"
+        )
+    elif "text" in filters:
+        output.info(f"no recorded invocation{suffix} contains this text")
         output.info(
             "  busy functions record data for only some invocations, and searching it requires the "
             "`data` permission"
         )
     elif filters:
-        output.info("no invocations were recorded in the last few days")
+        output.info(f"no invocations{suffix} were recorded in the last few days")
     else:
-        suffix = f" with correlation ID {sanitize(args.correlation)}" if args.correlation else ""
         output.info(f"no failed invocations, Jobs or durable runs{suffix} in the last few days")
         output.info(
             f"  to include successful invocations: kn-lambda runs ls {args.name and f'{args.name} '}--all"
@@ -126,30 +139,44 @@ def _print_runs(runs: Sequence[RunJson], output: Output) -> None:
 
 
 def show(args: Namespace, output: Output) -> None:
-    """Print a run's result, error location, steps, trace and log lines."""
+    """Print a run's result, error location, steps, trace and log lines, or what happened to an event."""
     with connect_service(args) as service:
-        run = _fetch_run(service, args.run)
+        run, not_found = None, None
+        try:
+            run = service.get_run(args.run) if _RUN_ID.fullmatch(args.run) else None
+        except CommandError as error:
+            if error.status != Exit.UNKNOWN:
+                raise
+            not_found = error
+        if run is None:
+            scope = service.select_scope(service.settings.third_party)
+            since = int(parse_duration(args.since)) if args.since else None
+            event = service.get_as(EventStatusJson, "/event-status", event_id=args.run, since=since, **scope)
+            is_known = event["functions"] or event["dead_letters"]
+            if is_known or not (run := _find_by_event_prefix(service, args.run, scope)):
+                if not_found and not is_known:
+                    message = (
+                        f"no run has this ID or unique prefix; if it is an event's ID, {event['message']}"
+                    )
+                    raise CommandError(message, Exit.UNKNOWN, "runs ls")
+                print_event(event, output)
+                return
         trace = _fetch_trace(service, run, output)
     output.result({**run, "trace": trace}, "\n".join(format_run(run, output, trace)), [run["id"]])
     if command := next_command(run):
         output.info(f"  next: kn-lambda runs {command}")
 
 
-def _fetch_run(service: Service, prefix: str) -> RunDetailsJson:
-    """Return a run by its own ID, or else by its event's ID, which logs show. Raises CommandError."""
-    try:
-        return service.get_run(prefix)
-    except CommandError as error:
-        if error.status != Exit.UNKNOWN or not _MIN_EVENT_ID_LENGTH <= len(prefix) <= _MAX_SEARCH_LENGTH:
-            raise
-        found = service.get_as(RunListJson, "/runs", text=prefix)["runs"]
-        matches = [run["id"] for run in found if run["event"]["id"].startswith(prefix)]
-        if not matches:
-            raise
+def _find_by_event_prefix(service: Service, prefix: str, scope: Mapping[str, str]) -> RunDetailsJson | None:
+    """Return a run by the start of its event's ID, which is all that logs show of a UUID."""
+    if not _UUID_PREFIX.fullmatch(prefix):
+        return None
+    found = service.get_as(RunListJson, "/runs", text=prefix, **scope)["runs"]
+    matches = [run["id"] for run in found if run["event"]["id"].startswith(f"{prefix}-")]
     if len(matches) > 1:
         message = f"{len(matches)} runs have an event whose ID starts with {prefix}; specify a run ID"
         raise CommandError(message, Exit.USAGE_ERROR, f"runs ls -A --grep {quote(prefix)}")
-    return service.get_run(matches[0])
+    return service.get_run(matches[0]) if matches else None
 
 
 def _fetch_trace(service: Service, run: RunJson, output: Output) -> TraceJson | None:

@@ -87,10 +87,11 @@ _DATA = _positional(
 _LETTER = _positional("letter", "the dead letter's ID, or a unique prefix of it", "ID")
 _OPTIONAL_LETTER = _positional(
     "letter",
-    "a dead letter's ID, or a unique prefix of it (default: all that the flags select)",
-    "ID",
+    "a dead letter's ID or a unique prefix of it, or a function (default: all that the flags select)",
+    "ID|NAME",
     default="",
 )
+_EVENT = _flag("--event", "select only the event with this ID, as its sender set it", "ID")
 _CAUSE = _flag("--cause", "select only dead letters with this cause, such as timeout", "CAUSE")
 _POISON = _switch("--poison", "use the poison queue, which holds dead letters that failed every replay")
 _TENANT_ID = _positional("tenant_id", "the tenant", "TENANT")
@@ -341,6 +342,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             "print the lines of all functions for this correlation ID; --since defaults to 1h",
             "ID",
         ),
+        _flag("--event", "like --correlation, for the invocations of the event with this ID", "ID"),
     ),
     "build ls": (
         _positional("name", f"the function, {_NAME_FORMAT} (default: all functions)", default=""),
@@ -469,9 +471,13 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             choices=_STATES,
         ),
         _CORRELATION,
+        _flag("--event", "like --all, but only the runs of the event with this ID", "ID"),
         _number("--limit", "maximum number of runs to list (default: 20)", default=20),
     ),
-    "runs show": (_RUN,),
+    "runs show": (
+        _positional("run", f"{_RUN_ID}, or the ID that a sender gave an event", "RUN|EVENT"),
+        _flag("--since", "for an event, search the logs of this duration, such as 2d", "TIME"),
+    ),
     "runs logs": (_RUN, _FOLLOW),
     "runs cancel": (_RUN, _dry_run("check that the run can be cancelled without cancelling it")),
     "runs retry": (
@@ -603,17 +609,24 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _dry_run("show the backlog without deleting it"),
         _YES,
     ),
-    "dlq ls": (_CAUSE, _POISON),
+    "dlq ls": (
+        _positional("name", f"the function, {_NAME_FORMAT} (default: all functions)", default=""),
+        _EVENT,
+        _CAUSE,
+        _POISON,
+        _number("--limit", "maximum number of dead letters to list (default: 100)", default=100),
+    ),
     "dlq show": (_LETTER, _POISON),
     "dlq replay": (
         _OPTIONAL_LETTER,
         _switch("--all", "replay all matching dead letters, instead of at most 100", dest="is_unlimited"),
+        _EVENT,
         _CAUSE,
         _POISON,
         _DLQ_DRY_RUN,
         _YES,
     ),
-    "dlq purge": (_OPTIONAL_LETTER, _CAUSE, _POISON, _DLQ_DRY_RUN, _YES),
+    "dlq purge": (_OPTIONAL_LETTER, _EVENT, _CAUSE, _POISON, _DLQ_DRY_RUN, _YES),
     "delete": (
         _positional("names", f"the functions, each {_NAME_FORMAT}", "NAME", nargs="+"),
         _YES,
@@ -673,7 +686,11 @@ _SCOPE_FLAGS: dict[str, tuple[Flag, ...]] = {
     **dict.fromkeys(("dlq replay", "dlq purge"), _DLQ_SCOPE),
     **dict.fromkeys(("build ls", "runs ls"), (_LISTED_TENANT, _STAGE)),
     **dict.fromkeys(("reject", "runs cancel", "runs callback"), (_EXPECTED_STAGE,)),
-    **dict.fromkeys(("runs show", "runs logs", "dlq show"), (_UNUSED_STAGE,)),
+    **dict.fromkeys(("runs logs", "dlq show"), (_UNUSED_STAGE,)),
+    "runs show": (
+        _tenant("the tenant of an event (default: the context's tenant, or all)"),
+        _stage("the stage of an event (default: the context's stage, or all); a run is found in any stage"),
+    ),
     **dict.fromkeys(("dev", "doctor"), (_STAGE,)),
     "releases": (_SELECTED_TENANT, _STAGE),
     "upgrade": (_SELECTED_TENANT, _STAGE, _all_tenants("upgrade the stage's functions in all tenants")),
@@ -684,7 +701,7 @@ _SCOPE_FLAGS: dict[str, tuple[Flag, ...]] = {
     ),
     "logs": (
         _TENANT,
-        _stage("the stage (default: the context's stage, or production; with --correlation, all stages)"),
+        _stage("the stage (default: the context's stage, or production; in a search by ID, all stages)"),
     ),
 }
 """`--tenant` and `--stage` for the commands that do not act on one function of the selected stage."""
@@ -732,6 +749,7 @@ EXAMPLES = {
         """send io.knative.lambda.command.build.start --subject demo/hello '{"force": true}'""",
     ),
     "runs ls": ("runs ls hello --all", """runs ls hello --grep '"order": 17'"""),
+    "runs show": ("runs show 3f9a01c2", "runs show order-4711 --tenant acme"),
     "runs retry": ("runs retry 3f9a01c2", "runs retry --all hello"),
     "runs callback": ("runs callback 3fa1b2c4 true", "runs callback 3fa1b2c4 approval --fail 'too late'"),
     "secret import": ("secret import hello production.env", "secret import --shared .env --stage staging"),

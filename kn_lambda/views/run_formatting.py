@@ -8,7 +8,7 @@ from shlex import quote
 from typing import Any, Final
 
 from automation.api_types.rollouts import ReplayedInvocationJson
-from automation.api_types.runs import RunDetailsJson, RunJson, StepJson, TracedRunJson, TraceJson
+from automation.api_types.runs import LogLineJson, RunDetailsJson, RunJson, StepJson, TracedRunJson, TraceJson
 from automation.functions import texts, time_texts
 from automation.logs.lines import parse_printed
 from automation.runs import run_texts, start_texts
@@ -155,12 +155,17 @@ def format_run(run: RunDetailsJson, output: Output, trace: TraceJson | None = No
         yield from _format_trace(trace)
     if run["lines"]:
         yield ""
-        for line in run["lines"]:
-            level = f"{line['level']}: " if line["level"] else ""
-            timestamp = output.colorize("dim", line["time"][11:23], output.out)
-            yield f"{timestamp}  {_mark_uncertain(line)}{level}{sanitize_lines(line['text'])}"
-        if any(line.get("uncertain") for line in run["lines"]):
-            yield UNCERTAIN_NOTE
+        yield from format_lines(run["lines"], output)
+
+
+def format_lines(lines: Sequence[LogLineJson], output: Output) -> Iterator[str]:
+    """Yield the log lines of an invocation."""
+    for line in lines:
+        level = f"{sanitize(line['level'])}: " if line["level"] else ""
+        timestamp = output.colorize("dim", line["time"][11:23], output.out)
+        yield f"{timestamp}  {_mark_uncertain(line)}{level}{sanitize_lines(line['text'])}"
+    if any(line.get("uncertain") for line in lines):
+        yield UNCERTAIN_NOTE
 
 
 def format_log_line(line: Mapping[str, Any], output: Output) -> str:
@@ -254,6 +259,8 @@ def _summarize_run(run: RunDetailsJson, output: Output) -> str:
     if run["kind"] == "durable":
         ended = "" if run["state"] in ACTIVE_STATES else f", ended {_time_phrase(run['ended_at'], output)}"
         return f"{subject}: {run['state']}, started {_time_phrase(run['began_at'], output)}{ended}"
+    if run["state"] == "waiting":
+        return f"{subject}: waiting in the dead-letter queue, because its backlog is full"
     if [entry["what"] for entry in run["history"]] == ["succeeded"]:
         return f"{subject} succeeded {_time_phrase(run['ended_at'], output)} and took {format_duration(run)}"
     failures = [entry for entry in run["history"] if entry["what"] in ("failed", "answered")]

@@ -17,8 +17,7 @@ from automation.dead_letters.redaction import has_event_data, redact_dead_letter
 from automation.functions.conditions import Condition, Reason
 from automation.functions.failure_groups import format_location
 from automation.functions.status import Status
-from automation.logs.event_logs import CorrelatedLine, CorrelatedLines, CorrelatedLogs
-from automation.logs.invocation_lines import correlated
+from automation.logs.event_logs import CorrelatedLines, CorrelatedLogs, LogSearch
 from automation.logs.lines import PodLine
 from automation.runs.record import Run
 from automation.runs.redaction import redact_error, redact_lines, redact_run, redact_steps
@@ -36,7 +35,6 @@ class DataAccess:
     def __init__(self, request: Request, *, live_status: LiveStatus, logs: CorrelatedLogs) -> None:
         """The reader is the sender of `request`, which must be authenticated."""
         self.sees_data: bool = request.state.holder.sees_data
-        self._tenant: str = request.state.holder.tenant
         self._live_status = live_status
         self._logs = logs
 
@@ -57,19 +55,9 @@ class DataAccess:
         """Return lines of a function's log, redacted as needed for the reader."""
         return lines if self.sees_data else list(redact_lines(lines))
 
-    async def correlated_lines(self, correlation_id: str, since: int, until: int) -> CorrelatedLines:
-        """Search the logs of the reader's tenants for a correlation ID.
-
-        Any string is a valid ID, so the search must not match redacted text.
-        """
-        result = await self._logs.find(correlation_id, since, until, self._tenant)
-        if self.sees_data:
-            return result
-        steps: list[CorrelatedLine] = []
-        for function in {step.function for step in result.steps}:
-            lines = redact_lines(step.line for step in result.steps if step.function == function)
-            steps += (CorrelatedLine(function, line) for line in correlated(lines, correlation_id))
-        return replace(result, steps=sorted(steps, key=lambda step: step.line.at))
+    async def search_logs(self, search: LogSearch) -> CorrelatedLines:
+        """Search logs that the reader may access. Any string is a valid ID, so hidden text must not match."""
+        return await self._logs.find(search, self.lines)
 
     def description(self, description: FunctionJson) -> FunctionJson:
         """Return a function's description, redacting the error text of its last process exit."""

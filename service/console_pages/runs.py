@@ -23,7 +23,6 @@ from automation.functions.failure_groups import (
     message_of,
 )
 from automation.logs.invocation_lines import is_uncertain
-from automation.runs.invocation_history import MAX_LISTED_FUNCTIONS, RunFilter
 from automation.runs.record import (
     CANCELLED,
     DURABLE,
@@ -37,6 +36,7 @@ from automation.runs.record import (
     Run,
 )
 from automation.runs.run_texts import RUN_AGAIN, with_subject
+from automation.runs.search import MAX_LISTED_FUNCTIONS, RunFilter
 from automation.runs.store import Query
 from service.clients.dead_letter_client import find_dead_letter
 from service.console.run_steps import Timeline, tree
@@ -90,7 +90,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         scope, parameters = request.state.scope, without_empty(request.query_params)
         filters = {name: parameters[name] for name in _FILTERS if name in parameters}
         query, run_filter = _parse_query(request, parameters)
-        page = await read_run_page(api, query, run_filter)
+        page = await read_run_page(api, query, run_filter, request)
         context = await _load_list_context(console, request)
         links = filters if request.path_params else {PARAMETER: scope.tenant_id, **filters}
         return console.page(

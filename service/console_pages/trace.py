@@ -9,9 +9,11 @@ from typing import Final
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.events.function_filter import FunctionFilter
+from automation.logs.event_logs import LogSearch
 from automation.logs.invocation_lines import is_uncertain
 from automation.logs.lines import SECOND
-from components.stages import split_tenant
+from components.stages import exact_scope, split_tenant
 from service.console.scope import Scope
 from service.console.trace_bars import build_chart
 from service.console_pages.function_log import to_log_line
@@ -36,9 +38,11 @@ def endpoints(console: Console) -> list[Endpoint]:
         times = (run.began_at - _BEFORE, run.ended_at + _AFTER)
         since, until = (int(time.timestamp()) * SECOND for time in times)
         access = console.data_access(request)
+        stage = FunctionFilter(third_party_id=exact_scope(run.function.third_party_id))
+        search = LogSearch(functions=stage, correlation_id=run.entry.correlation_id, since=since, until=until)
         trace, correlated = await asyncio.gather(
             describe_trace(console.run_api, console.find_trace, request, run),
-            access.correlated_lines(run.entry.correlation_id, since, until),
+            access.search_logs(search),
         )
         return console.page(
             request,

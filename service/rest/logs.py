@@ -23,12 +23,13 @@ from starlette.types import Message, Receive, Scope, Send
 from automation.builds.logs import Log
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError
 from automation.events.field_readers import format_value
+from automation.events.function_filter import PARAMETERS
 from automation.events.function_ids import TENANT_ID
 from automation.events.http_binding import media_type
 from automation.events.model import FunctionId
 from automation.events.string_formats import Syntax
 from automation.functions.printed_lines import split_invocation
-from automation.logs.event_logs import CorrelatedLine
+from automation.logs.event_logs import CorrelatedLine, LogSearch
 from automation.logs.invocation_lines import is_uncertain
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.queries import FunctionLogs, LogBatch, Query
@@ -38,7 +39,6 @@ from service.auth.data_access import DataAccess
 from service.auth.tenant_scope import select_tenant
 from service.dependencies import ServiceDependencies
 from service.http.errors import NotAcceptable, NotFound
-from service.http.responses import JSONResponse
 from service.http.throttle import Throttle
 from service.rest import parameters
 from service.rest.parameters import MAX_REVISION, function_from_path
@@ -47,6 +47,8 @@ from service.servers.health import Health
 
 MAX_LINES: Final = 10_000
 MAX_SECONDS: Final = 30 * 24 * 3600
+SINCE: Final = parameters.integer_range(MAX_SECONDS)
+DEFAULT_SINCE_SECONDS: Final = 3600
 
 _TIMESTAMP_DIGITS: Final = 19
 """Digits of a Unix timestamp in nanoseconds."""
@@ -54,15 +56,19 @@ _FLAGS: Final = ("true", "false")
 _PARAMETERS: Final = {
     "follow": Syntax(" or ".join(_FLAGS), _FLAGS.__contains__),
     "tail": parameters.integer_range(MAX_LINES),
-    "since": parameters.integer_range(MAX_SECONDS),
+    "since": SINCE,
     "revision": parameters.integer_range(MAX_REVISION),
 }
 _STAGE_PARAMETERS: Final = {name: syntax for name, syntax in _PARAMETERS.items() if name != "revision"}
-_CORRELATION_PARAMETERS: Final = {
+_SEARCH_PARAMETERS: Final = {
+    **PARAMETERS,
     "correlation_id": parameters.CORRELATION_ID,
-    "since": parameters.integer_range(MAX_SECONDS),
+    "since": SINCE,
+    "continue": Syntax(
+        "the `continue` token of the previous page",
+        lambda text: text.isascii() and text.isdecimal() and len(text) <= _TIMESTAMP_DIGITS,
+    ),
 }
-_DEFAULT_SINCE_SECONDS: Final = 3600
 _NO_PODS: Final = "scaled to zero"
 _UNREAD: Final = "some log lines are temporarily unavailable"
 
@@ -107,24 +113,31 @@ def endpoints(
         write = _format_stage_events if content_type == EVENTS else _format_stage_text
         return LogResponse(log, content_type, write, service.health)
 
-    async def correlated_logs(request: Request) -> Response:
-        """Return the log lines of all functions for a correlation ID."""
-        query = parameters.validate(request.query_params, _CORRELATION_PARAMETERS)
-        if "correlation_id" not in query:
-            raise InvalidEvent("invalid query: correlation_id: missing")
-        now, seconds = time.time_ns(), int(query.get("since", _DEFAULT_SINCE_SECONDS))
-        access = service.data_access(request)
-        result = await access.correlated_lines(query["correlation_id"], now - seconds * SECOND, now)
+    async def search_logs(request: Request) -> Response:
+        values, now = parameters.validate(request.query_params, _SEARCH_PARAMETERS), time.time_ns()
+        if values.keys().isdisjoint(("correlation_id", "event_id")):
+            raise InvalidEvent("invalid query: correlation_id: missing; specify it, or event_id")
+        search = LogSearch(
+            functions=parameters.select_functions(request, values),
+            correlation_id=values.get("correlation_id", ""),
+            event_id=values.get("event_id", ""),
+            since=now - int(values.get("since", DEFAULT_SINCE_SECONDS)) * SECOND,
+            until=now,
+            before=int(values.get("continue", 0)),
+        )
+        page = await service.data_access(request).search_logs(search)
         lines = [
-            _line_json(line, function, uncertain=is_uncertain(line.text, query["correlation_id"]))
-            for function, line in result.steps
+            _line_json(line, function, uncertain=is_uncertain(line.text, search.correlation_id))
+            for function, line in page.steps
         ]
-        return JSONResponse({"lines": lines, "count": len(lines), "complete": result.complete})
+        return parameters.page_response(
+            "lines", lines, str(page.before or ""), complete=page.complete, notes=page.notes
+        )
 
     return [
         Endpoint("GET", "/functions/{third_party_id}/{parser_id}/logs", logs),
         Endpoint("GET", "/stages/{third_party_id}/logs", stage_log),
-        Endpoint("GET", "/logs", correlated_logs),
+        Endpoint("GET", "/logs", search_logs),
     ]
 
 

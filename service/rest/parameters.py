@@ -8,10 +8,12 @@ from starlette.requests import Request
 
 from automation.errors import InvalidEvent
 from automation.events.field_readers import format_value, parse_time
+from automation.events.function_filter import FunctionFilter
 from automation.events.function_ids import NAME, TENANT_ID
 from automation.events.model import FunctionId
 from automation.events.string_formats import Syntax
 from automation.events.trace_context import correlation_id
+from service.auth.tenant_scope import select_tenant
 from service.http.dry_runs import reject_dry_run_body
 from service.http.errors import NotFound
 from service.http.responses import JSONResponse
@@ -53,6 +55,15 @@ def validate_paged(parameters: QueryParams, allowed: Mapping[str, Syntax], limit
     values = validate(parameters, allowed)
     after = values.pop("continue", "")
     return {**values, "after": after, "limit": int(values.get("limit", limit))}
+
+
+def select_functions(request: Request, values: Mapping[str, str]) -> FunctionFilter:
+    """Return the functions that validated parameters select, within the sender's scope. Raises NotFound."""
+    return FunctionFilter(
+        third_party_id=select_tenant(request, values.get("third_party_id", "")),
+        stage=values.get("stage", ""),
+        parser_id=values.get("parser_id", ""),
+    )
 
 
 def is_dry_run(request: Request) -> bool:

@@ -21,7 +21,7 @@ from automation.durable.replay_verdicts import REPLAYS_PER_RUN, redact_report
 from automation.durable.runs import DurableRuns
 from automation.errors import InvalidEvent, PlatformError
 from automation.events import untrusted_json
-from automation.events.function_ids import NAME, TENANT_ID
+from automation.events.function_filter import PARAMETERS, TEXT, FunctionFilter
 from automation.events.string_formats import Syntax
 from automation.jobs.job_runs import JobRuns
 from automation.logs.lines import SECOND, PodLine, progress
@@ -29,15 +29,17 @@ from automation.logs.queries import FunctionLogs
 from automation.logs.queries import Query as LogQuery
 from automation.outbox.audit_log import AuditEntry, AuditLog
 from automation.periodic.periodic_tasks import PeriodicTasks
-from automation.runs.invocation_history import InvocationHistory, RunFilter
+from automation.runs.event_runs import run_of_letter
+from automation.runs.invocation_history import InvocationHistory
 from automation.runs.receiver import RecordReceiver
-from automation.runs.record import DURABLE, JOB, RUNNING, Run
+from automation.runs.record import DURABLE, JOB, RUNNING, Run, payload_of
 from automation.runs.redaction import redact_journal, redact_lines
+from automation.runs.search import RunFilter, RunSearch
 from automation.runs.store import DEFAULT_LIMIT, MAX_LIMIT, Page, Query, Runs
 from automation.status.live_status import LiveStatus
-from service.auth.tenant_scope import select_tenant
 from service.auth.token_creators import UNNAMED
 from service.clients import dead_letter_client
+from service.clients.dead_letter_search import search_dead_letters
 from service.dependencies import ServiceDependencies
 from service.http.errors import AccessDenied, NotFound, StateConflict
 from service.http.request_body import read_object
@@ -57,14 +59,13 @@ _CONTINUE_TOKEN: Final = Syntax(
 )
 _TRUE: Final = Syntax("true", lambda text: text == "true")
 LIST_PARAMETERS: Final[Mapping[str, Syntax]] = {
-    "third_party_id": TENANT_ID,
-    "parser_id": NAME,
+    **PARAMETERS,
     "correlation_id": parameters.CORRELATION_ID,
     "limit": parameters.integer_range(MAX_LIMIT),
     "continue": _CONTINUE_TOKEN,
     "all": _TRUE,
     "slowest": _TRUE,
-    "text": Syntax("up to 200 characters", lambda text: 0 < len(text) <= 200),
+    "text": TEXT,
 }
 
 WAITING_PATH: Final = "/functions/{third_party_id}/{parser_id}/waiting-runs"
@@ -81,6 +82,7 @@ class RunDependencies(ServiceDependencies):
     runs: Runs
     records: RecordReceiver
     invocation_history: InvocationHistory
+    run_search: RunSearch
     durable_runs: DurableRuns
     job_runs: JobRuns
     function_logs: FunctionLogs
@@ -101,8 +103,9 @@ def endpoints(service: RunDependencies, durable_checks: CompatibilityChecker) ->
     async def list_runs(request: Request) -> Response:
         access = service.data_access(request)
         page = await query_runs(service, request, request.query_params)
-        dropped = {"dropped_records": page.dropped_records} if page.dropped_records else {}
-        return parameters.page_response("runs", await access.describe_runs(page.runs), page.after, **dropped)
+        gaps = {"dropped_records": page.dropped_records, "notes": page.notes}
+        gaps = {name: value for name, value in gaps.items() if value}
+        return parameters.page_response("runs", await access.describe_runs(page.runs), page.after, **gaps)
 
     async def get_run(request: Request) -> Response:
         run = await get_requested_run(service, request)
@@ -173,21 +176,35 @@ def endpoints(service: RunDependencies, durable_checks: CompatibilityChecker) ->
 async def query_runs(service: RunDependencies, request: Request, query_params: QueryParams) -> Page:
     """Return a page of the runs that a request may access. Raises PlatformError.
 
-    With `all`, `slowest` or `text`, the page includes recorded invocations.
+    With `all`, `slowest`, `text` or `event_id`, the page includes recorded invocations.
     """
     values = parameters.validate_paged(query_params, LIST_PARAMETERS, DEFAULT_LIMIT)
-    include_all, slowest, text = (values.pop(name, "") for name in ("all", "slowest", "text"))
-    values["third_party_id"] = select_tenant(request, values.get("third_party_id", ""))
-    run_filter = RunFilter(with_data=request.state.holder.sees_data, text=text, slowest=bool(slowest))
-    return await read_run_page(
-        service, Query(**values), run_filter if include_all or slowest or text else None
+    options = {name: values.pop(name, "") for name in ("all", "slowest", "text", "event_id")}
+    run_filter = RunFilter(
+        with_data=request.state.holder.sees_data,
+        text=options["text"],
+        event_id=options["event_id"],
+        slowest=bool(options["slowest"]),
     )
+    query = Query(**values | vars(parameters.select_functions(request, values)))
+    return await read_run_page(service, query, run_filter if any(options.values()) else None, request)
 
 
-async def read_run_page(service: RunDependencies, query: Query, run_filter: RunFilter | None) -> Page:
-    """Return a page of runs. With a filter, it includes recorded invocations. Raises PlatformError."""
+async def read_run_page(
+    service: RunDependencies, query: Query, run_filter: RunFilter | None, request: Request
+) -> Page:
+    """Return a page of runs. Raises PlatformError.
+
+    With a filter, it includes recorded invocations, and a search also includes dead letters.
+    """
     if run_filter:
-        page = await service.readers.call(service.invocation_history.page, query, run_filter)
+        conditions = {"text": run_filter.text.strip(), "event_id": run_filter.event_id}
+        letters, notes = list[dict[str, Any]](), list[str]()
+        if any(conditions.values()) and not query.correlation_id:
+            letters, notes = await search_dead_letters(service.letters, request, query, **conditions)
+        undelivered = [run_of_letter(letter) for letter in letters if letter.get("call")]
+        page = await service.readers.call(service.run_search.page, query, run_filter, undelivered)
+        page = replace(page, notes=(*page.notes, *notes))
     else:
         page = await service.runs.list(query)
     if query.after:
@@ -208,6 +225,7 @@ async def get_requested_run(service: RunDependencies, request: Request) -> Run:
         run = await service.runs.find(run_id) or await service.readers.call(
             service.invocation_history.find, run_id, with_data=with_data
         )
+        run = run or await _find_undelivered(service, request, run_id)
     if run is None or not request.state.holder.may_access(run.function.third_party_id):
         raise NotFound(
             "run not found: it does not exist, it has expired, or the ID prefix is ambiguous; GET "
@@ -215,6 +233,15 @@ async def get_requested_run(service: RunDependencies, request: Request) -> Run:
         )
     (visible,) = service.data_access(request).runs([run])
     return visible
+
+
+async def _find_undelivered(service: RunDependencies, request: Request, prefix: str) -> Run | None:
+    """Return the run of an event that has only a dead letter, unless the prefix is ambiguous."""
+    letters, _ = await search_dead_letters(
+        service.letters, request, FunctionFilter(), filter=f"run={prefix}*"
+    )
+    runs = {run.id: run for run in map(run_of_letter, letters)}
+    return runs.popitem()[1] if len(runs) == 1 else None
 
 
 async def run_details(service: RunDependencies, run: Run) -> RunDetailsJson:
@@ -238,13 +265,7 @@ async def load_run_data(service: RunDependencies, run: Run) -> Any:
     if run.is_redacted:
         return None
     message = await service.runs.event(run.id) if run.has_event else None
-    return _payload_of(message) if message else untrusted_json.loads_or_text(run.data or "null")
-
-
-def _payload_of(message: bytes) -> Any:
-    """Return a stored invocation's payload, or its raw text if it is nested too deeply to show."""
-    event = untrusted_json.loads_or_text(message.decode("utf-8", "replace"))
-    return event["data"].get("payload") if isinstance(event, dict) else event
+    return payload_of(message) if message else untrusted_json.loads_or_text(run.data or "null")
 
 
 async def load_progress(service: RunDependencies, run: Run) -> JobProgressJson | None:

@@ -283,7 +283,7 @@ def missing(name):
         "no function shop/helo (did you mean shop/hello?)\n",
     ),
     ("describe x", missing("x"), Exit.UNKNOWN, "", "there is no function shop/x\n  see: kn-lambda ls"),
-    ("logs --correlation c", [json_response(lines=[], complete=False)], 0, "", "ID c…--since 12h…incomplete"),
+    ("logs --correlation c", [json_response(lines=[], notes=["slow"])], 0, "", "ID c…--since 12h…incomplete"),
     ("why hello", [json_response(revision=None)], Exit.UNKNOWN, "", "has no revisions yet"),
     ("console hello", [(404, {}, b"<!doctype html>")], Exit.UNKNOWN, "", "disabled…CONSOLE"),
 )
@@ -349,8 +349,8 @@ def test_color_flag_overrides_terminal_detection(flag, typed, has_colours, cli):
 
 @cases(
     *((f"--since {since}", 3, "&since=7200") for since in ("2h", "120m", "7200s", "7200")),
-    ("orders", 2, ""),
-    ("orders --grep 17", 1, ""),
+    ("orders", 3, "&third_party_id=shop&parser_id=orders"),
+    ("--grep 17", 1, ""),
 )
 def test_correlated_logs_name_their_functions(words, count, query, cli, server):
     lines = [logged("order 17"), logged(entry(), 2), logged("no vat", 3, "prices")]

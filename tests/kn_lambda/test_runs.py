@@ -105,10 +105,17 @@ def test_retry_all_confirms_and_continues(words, typed, parts, status, reported,
 
 
 STORED_AT = AT.format(0)
-DEAD_LETTER = {"id": "abc1", "type": "network.notifi.lambda.parser.start", "subject": "prices", "replays": 0}
+DEAD_LETTER = {
+    "id": "abc1",
+    "event_id": "order-17",
+    "type": "order.paid",
+    "subject": "order 17",
+    "replays": 0,
+}
 DEAD_LETTER |= {"cause": "runtime_error", "kept_at": STORED_AT, "data": '{"order": 17}'}
 DEAD_LETTER |= {"error_data": '{"error": {"message": "no vat"}}'}
 TIMEOUTS = {"filter": "cause=timeout,tenant=shop", "count": 2}
+ONE_EVENT = {"third_party_id": "shop", "parser_id": "prices", "event_id": "a,b*"}
 QUESTION = "replay 2 dead letters with cause timeout in tenant shop, stage production? [y/N]"
 
 
@@ -122,6 +129,7 @@ QUESTION = "replay 2 dead letters with cause timeout in tenant shop, stage produ
     ("replay abc1", None, Exit.DONE, "…", "letters/abc1/replay", {}),
     ("replay", None, Exit.USAGE_ERROR, "cannot ask for confirmation", "", {}),
     ("replay --yes", None, Exit.DONE, "…", "replay", {"count": 2}),
+    ("replay shop/prices --event a,b* --yes", None, Exit.DONE, "…", "replay", ONE_EVENT),
     ("replay --cause timeout --yes", "", Exit.DONE, "…", "replay", TIMEOUTS),
     ("replay --cause timeout", "y", Exit.DONE, QUESTION, "replay", TIMEOUTS),
     *(("replay --cause timeout", no, Exit.USAGE_ERROR, QUESTION, "", {}) for no in ("", "n")),
@@ -141,36 +149,23 @@ def test_dlq_purge_and_replay_require_confirmation(words, typed, status, reporte
     assert sent == ([(f"/api/dlq/{path}", fields)] if path else [])
 
 
-RUN_OF_ANOTHER_EVENT = run(1, state="succeeded", error={"message": ""})
-"""An event that repeats this run's ID with other data is dead-lettered."""
-
-
 @cases(
-    (
-        "ls",
-        json_response(runs=[run(1)]),
-        f"shop/prices order 17 11111111 {STORED_AT} 0 runtime_error no vat",
-        True,
-    ),
-    ("ls", json_response(runs=[]), "0 runtime_error the function's code failed", False),
-    (
-        "ls",
-        json_response(runs=[RUN_OF_ANOTHER_EVENT]),
-        f"order 17 - {STORED_AT} 0 runtime_error the function's code failed",
-        False,
-    ),
-    ("show abc", json_response(**RUN_OF_ANOTHER_EVENT), "response no vat", False),
-    ("show abc", json_response(**run(1)), 'response no vat data {"order": 17} run 11111111', True),
-    ("show abc", json_response(404), "function shop/prices event order.paid, order 17 dead-lettered", False),
+    ("ls", "no vat", f"shop/prices order-17 order 17 11111111 {STORED_AT} 0 runtime_error no vat"),
+    ("ls", None, "0 runtime_error the function's code failed"),
+    ("show abc", None, "function shop/prices event order.paid, order 17 event ID order-17 dead-lettered"),
+    ("show abc", None, 'response no vat data {"order": 17} run 11111111'),
 )
-def test_dlq_text_and_json_output(words, last, told, is_led, cli):
+def test_dlq_text_and_json_output(words, error, told, cli):
     call = {"function": "shop/prices", "type": "order.paid", "subject": "order 17", "run_id": "1" * 16}
-    detail = [] if words == "ls" else [json_response(**DEAD_LETTER, call=call)]
-    responses = json_response(letters=[DEAD_LETTER | {"call": call}], total=1), *detail, last
+    letter = DEAD_LETTER | {"call": call, "error": error}
+    responses = (
+        json_response(letters=[letter], total=1),
+        *([] if words == "ls" else [json_response(**letter)]),
+    )
     status, out, err = cli(f"dlq {words}", *responses)
-    assert (status, " ".join(out.split()), "runs show 11111111" in err) == (0, containing(told), is_led)
+    assert (status, " ".join(out.split()), err) == (0, containing(told), containing("runs show 11111111"))
     status, out, _ = cli(f"dlq {words} -o json", *responses)
-    assert (status, json.loads(out)) == (0, DEAD_LETTER if detail else [DEAD_LETTER])
+    assert (status, json.loads(out)) == (0, [letter] if words == "ls" else letter)
 
 
 def test_retried_request_shows_its_path_both_revisions_and_uncertain_lines():

@@ -133,7 +133,7 @@ def test_delete_reports_a_missing_stage_and_a_pending_approval(cli):
     assert cli("stage delete pr-1 -y", json_response(**PREVIEW), pending).status == Exit.WAITS
 
 
-def test_correlated_logs_cover_all_stages_unless_one_is_specified(cli):
+def test_correlated_logs_cover_all_stages_unless_one_is_specified(cli, server):
     lines = [
         {**function(tenant_id), "time": "2026-01-01T00:00:00Z", "pod": "p", "revision": 1, "text": "paid"}
         for tenant_id in ("shop", "shop..qa")
@@ -141,4 +141,5 @@ def test_correlated_logs_cover_all_stages_unless_one_is_specified(cli):
     found = json_response(lines=lines, complete=True)
 
     assert cli("logs --correlation order-1", found).out.count("paid") == 2
-    assert cli("logs --correlation order-1 --stage qa", found).out.count("paid") == 1
+    cli("logs --correlation order-1 --stage qa", found)
+    assert [request.target.partition("order-1")[2] for request in server.seen] == ["", "&stage=qa"]

@@ -25,6 +25,7 @@ TYPES_BY_SCHEMA = {
     "BuildList": builds.BuildListJson,
     "BuildWithLog": builds.BuildJson,
     "EnvironmentStatus": status.EnvironmentStatusJson,
+    "EventStatus": runs.EventStatusJson,
     "Function": functions.FunctionJson,
     "FunctionList": functions.FunctionListJson,
     "Plan": plans.PlanJson,

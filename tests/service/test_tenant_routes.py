@@ -42,6 +42,7 @@ MISSING = {
 SCHEMA = {"event_type": DELETE, "version": "v1.0"}
 REQUESTS = {
     "GET /logs": {"params": {"correlation_id": CORRELATION_ID}},
+    "GET /event-status": {"params": {"event_id": "e-1"}},
     "GET /releases": {"params": {"third_party_id": "shop"}},
     "GET /provenance": {"params": {"digest": "{digest}"}},
     "POST /tokens": {"json": {"name": "ci", "rights": ["read"], "tenant": "shop"}},

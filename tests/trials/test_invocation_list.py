@@ -10,9 +10,9 @@ from automation.events.configuration import Configuration
 from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.logs.sources import PodReader
 from automation.runs import invocation_records, retention
-from automation.runs.invocation_history import RunFilter
 from automation.runs.invocation_records import InvocationRecord
 from automation.runs.record import FAILED, Entry, TriggeringEvent, milliseconds
+from automation.runs.search import RunFilter, RunSearch
 from automation.runs.store import Query
 from components.manifests.invocation_history import HistorySettings
 from tests.automation.conftest import World
@@ -50,9 +50,10 @@ async def world(tmp_path):
 def list_order_numbers(world, query, **filters):
     """Return the invocation numbers from all pages."""
     numbers, page = [], None
+    search = RunSearch(world.parts.runs, world.parts.invocation_history, lambda run: "")
     while page is None or page.after:
         page_query = dataclasses.replace(query, after=page.after if page else "")
-        page = world.parts.invocation_history.page(page_query, RunFilter(**{"with_data": True} | filters))
+        page = search.page(page_query, RunFilter(**{"with_data": True} | filters))
         numbers += [int(run.entry.event.id[1:]) for run in page.runs]
     return numbers
 

@@ -100,7 +100,7 @@ def test_tail_and_search_with_context(loki_with):
     source = loki_with([(int(at * MINUTE), POD, text) for at, text in minutes.items()])
     assert [line.text for line in source.lines(FUNCTION, 0, 2)] == ["e order-42", "f"]
     pieces = source.search(FUNCTION, "order-42", 0, HOUR)
-    assert [[line.text for line in piece] for piece in pieces] == [["c", "d order-42", "e order-42"]]
+    assert [[line.text for line in piece] for _, piece in pieces] == [["c", "d order-42", "e order-42"]]
 
 
 @cases(("ops:pass:word\n", "Basic b3BzOnBhc3M6d29yZA=="), ("glsa_1\n", "Bearer glsa_1"))

@@ -11,9 +11,10 @@ import pytest
 
 from automation.builds.log_lines import MAX_LINE_BYTES
 from automation.errors import DependencyUnavailable
+from automation.events.function_filter import FunctionFilter
 from automation.events.model import FunctionId
 from automation.logs import event_logs, queries, sources
-from automation.logs.event_logs import CorrelatedLogs
+from automation.logs.event_logs import CorrelatedLogs, LogSearch
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.queries import FunctionLog, Query
 from automation.logs.stage_logs import LISTING_SECONDS, POLLS_PER_SECOND, StageLog
@@ -203,10 +204,13 @@ def test_tail_finds_stored_lines_of_any_age(ago, kept):
 @pytest.fixture
 def find(pods, kept):
     async def find(since=HOUR, until=0):
-        result = await correlated.find("order-42", time.time_ns() - since, time.time_ns() - until)
+        period = {"since": time.time_ns() - since, "until": time.time_ns() - until}
+        result = await correlated.find(
+            LogSearch(functions=FunctionFilter(), correlation_id="order-42", **period)
+        )
         return [(step.function.parser_id, step.line.text) for step in result.steps], result.complete
 
-    correlated = CorrelatedLogs(pods, kept, Mock(ids=lambda skip_unreadable: [ORDERS, PRICES, OTHER]))
+    correlated = CorrelatedLogs(pods, kept, Mock(ids=lambda *_, **__: [ORDERS, PRICES, OTHER]))
     yield find
     correlated.close()
 
@@ -313,3 +317,43 @@ def test_cost_of_a_followed_stage_log_does_not_grow_with_the_stage(pods):
         following.read()
 
     assert pods.pods.call_count == 2 * len(functions)
+
+
+async def read_all_pages(logs, **fields):
+    search, pages = LogSearch(since=time.time_ns() - HOUR, until=time.time_ns(), **fields), []
+    while not pages or search.before:
+        pages.insert(0, page := await logs.find(search))
+        search = replace(search, before=page.before)
+    logs.close()
+    return [[step.line.text for step in page.steps] for page in pages]
+
+
+async def test_pages_of_a_search_keep_an_invocation_whole(pods, kept, monkeypatch):
+    end = line(MINUTE, handled())
+    printed = [end._replace(at=end.at - (3 - number) * 1000, text=f"step {number}") for number in range(3)]
+    kept.put(ORDERS, [*printed, end])
+    kept.put(PRICES, [line(MINUTE, "order-42 of another function")])
+    monkeypatch.setattr(event_logs, "MAX_LINES", 2)
+    orders, unlisted = FunctionFilter(**vars(ORDERS)), Mock(spec=[])
+
+    pages = await read_all_pages(
+        CorrelatedLogs(pods, kept, unlisted), functions=orders, correlation_id="order-42"
+    )
+
+    assert pages == [["step 0", "step 1"], ["step 2", handled()]]
+
+
+async def test_search_that_runs_out_of_time_continues_on_the_next_page(pods, kept):
+    texts = [f"order-42 {minutes}" for minutes in (50, 40, 30, 20, 10)]
+    for text in texts:
+        kept.put(ORDERS, [line(int(text[-2:]) * MINUTE, text)])
+
+    def search_slowly(*arguments):
+        for batch in kept.search(*arguments):
+            time.sleep(event_logs.SEARCH_TIMEOUT_SECONDS * 0.4)
+            yield batch
+
+    logs = CorrelatedLogs(pods, Mock(search=search_slowly), Mock())
+    pages = await read_all_pages(logs, functions=FunctionFilter(**vars(ORDERS)), correlation_id="order-42")
+
+    assert ([text for page in pages for text in page], len(pages) > 1) == (texts, True)

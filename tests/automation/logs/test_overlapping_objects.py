@@ -12,4 +12,4 @@ def test_deduplicates_overlap_but_keeps_repeats():
     logs.put(FUNCTION, lines[:3])
     logs.put(FUNCTION, lines)
     assert list(logs.lines(FUNCTION, 0, 0)) == list(logs.lines(FUNCTION, 0, 10)) == lines
-    assert sorted(line for part in logs.search(FUNCTION, "a", 0, 9) for line in part) == lines
+    assert sorted(line for _, part in logs.search(FUNCTION, "a", 0, 9) for line in part) == lines

@@ -103,7 +103,7 @@ async def test_failure_without_an_event_is_dismissed_instead_of_retried(client, 
         await terminal(world),
     )
     assert (await client.json("/functions/tp1/p1"))["status"]["state"] == "failing"
-    assert f"runs cancel {run[:8]}" in (await kn("runs", "show", "order-47"))[2]
+    assert f"runs cancel {run[:8]}" in (await kn("runs", "show", run))[2]
 
     assert [(await kn("runs", "cancel", run, *flags))[0] for flags in (["--dry-run"], [], [])] == [0, 0, 1]
 

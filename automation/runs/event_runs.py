@@ -1,0 +1,115 @@
+"""Works out what each function did with one event. Pure.
+
+No single store knows: most failures of a burst have no stored run, a busy function's history covers minutes,
+and an event that never reached its function has only a dead letter. Each source yields runs, which have the
+same `entry.run_id` if they describe the same invocation.
+"""
+
+import datetime
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from automation.dead_letters import display
+from automation.events.model import FunctionId
+from automation.logs.event_logs import CorrelatedLine
+from automation.logs.invocation_lines import event_of, invocation_end_record
+from automation.logs.lines import PodLine, parse_message, timestamp_of
+from automation.runs.record import (
+    CALL,
+    FAILED,
+    REQUESTED,
+    SUCCEEDED,
+    WAITING,
+    Entry,
+    Run,
+    TriggeringEvent,
+    run_id,
+)
+
+Json = Mapping[str, Any]
+
+
+@dataclass(frozen=True)
+class Delivery:
+    """What one function did with an event."""
+
+    run: Run
+    has_record: bool
+    """Whether the run can be opened by its ID. If not, only the log knows of it."""
+    lines: Sequence[PodLine]
+
+
+def run_of_letter(letter: Json) -> Run:
+    """Return the invocation of a dead letter that has a `call`, as a run."""
+    call, is_waiting = letter["call"], letter.get("is_overflow")
+    entry = Entry(
+        kind=REQUESTED if is_waiting else FAILED,
+        function=FunctionId(*call["function"].partition("/")[::2]),
+        event=TriggeringEvent.of({**call, "id": letter["event_id"], "source": letter["source"]}),
+        at=datetime.datetime.fromisoformat(letter["kept_at"] or "1970-01-01T00:00:00+00:00"),
+        message="" if is_waiting else letter.get("error") or display.describe_cause(letter),
+    )
+    run = Run.of_invocation(call["run_id"], entry)
+    return (
+        replace(run, state=WAITING, attempts=0)
+        if is_waiting
+        else replace(run, attempts=1 + letter["replays"])
+    )
+
+
+def split_log(steps: Sequence[CorrelatedLine], event_id: str) -> dict[str, tuple[list[Entry], list[PodLine]]]:
+    """Return the finished attempts and the lines in an event's log, by run ID."""
+    logs = defaultdict[str, tuple[list[Entry], list[PodLine]]](lambda: ([], []))
+    sources = dict[FunctionId, str]()
+    for function, line in reversed(steps):  # A printed line precedes the one that names its event.
+        if (event := event_of(line.text)).get("id") == event_id:
+            sources[function] = str(event.get("source", ""))
+        attempts, lines = logs[run_id(function, sources.get(function, ""), event_id)]
+        lines.append(line)
+        if event.get("id") == event_id and (record := invocation_end_record(line)):
+            attempts.append(_read_attempt(function, line, record))
+    return {run: (attempts[::-1], lines[::-1]) for run, (attempts, lines) in logs.items()}
+
+
+def combine(records: Iterable[Run], logs: Mapping[str, tuple[list[Entry], list[PodLine]]]) -> list[Delivery]:
+    """Return one delivery for each run ID, by function and time. `records` has the best sources first."""
+    by_id = defaultdict[str, list[Run]](list)
+    for run in records:
+        by_id[run.entry.run_id].append(run)
+    deliveries = []
+    for key in {*by_id, *logs}:
+        attempts, lines = logs.get(key, ([], []))
+        logged = [replace(Run.of_invocation(key, attempts[-1]), attempts=len(attempts))] if attempts else []
+        if runs := [*by_id.get(key, ()), *logged]:
+            deliveries.append(Delivery(_merge(runs), key in by_id, lines))
+    return sorted(deliveries, key=lambda delivery: (delivery.run.function, delivery.run.began_at))
+
+
+def _merge(runs: Sequence[Run]) -> Run:
+    """Complete the first run with what the others know."""
+    run = runs[0]
+    if run.kind != CALL:  # Its record is complete, and its handler's return does not end it.
+        return run
+    for other in runs[1:]:
+        run = replace(run.completed_by(other), attempts=max(run.attempts, other.attempts))
+        if other.state == SUCCEEDED and other.ended_at > run.ended_at:
+            run = replace(run, state=SUCCEEDED, ended_at=other.ended_at, next_try_at=None)
+            run = replace(run, history=(*run.history, other.entry))
+        elif other.state == run.state == FAILED and not run.entry.stack:
+            entry = replace(run.entry, stack=other.entry.stack, code=run.entry.code or other.entry.code)
+            run = replace(run, entry=replace(entry, revision=entry.revision or other.entry.revision))
+    return run
+
+
+def _read_attempt(function: FunctionId, line: PodLine, record: Json) -> Entry:
+    return Entry(
+        kind=FAILED if parse_message(line.text).failed_event else SUCCEEDED,
+        function=function,
+        event=TriggeringEvent.of({**record["cloudevent"], "subject": ""}),
+        at=timestamp_of(line, record),
+        revision=line.revision,
+        message=str(record.get("error") or ""),
+        stack=str(record.get("stack") or ""),
+    )

@@ -1,0 +1,123 @@
+"""The endpoint that tells what happened to an event, by the ID that its sender gave it."""
+
+import asyncio
+import datetime
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from automation.api_types.runs import DeliveryJson, EventStatusJson, RunJson
+from automation.dead_letters.display import run_of
+from automation.errors import InvalidEvent, PlatformError
+from automation.events.function_filter import PARAMETERS, FunctionFilter
+from automation.functions.texts import pluralize
+from automation.logs.event_logs import CorrelatedLines, LogSearch
+from automation.logs.lines import SECOND
+from automation.runs.event_runs import Delivery, combine, run_of_letter, split_log
+from automation.runs.record import CALL, JOB, RESENT, RUNNING, SUCCEEDED, Run, line_json
+from automation.runs.store import Query
+from service.clients.dead_letter_search import search_dead_letters
+from service.http.responses import JSONResponse
+from service.rest import parameters
+from service.rest.logs import DEFAULT_SINCE_SECONDS, SINCE
+from service.rest.runs import RunDependencies
+from service.routes.routing import Endpoint
+
+_LOG_MARGIN: Final = datetime.timedelta(minutes=10)
+"""How far around an event's records the logs are searched, for the functions that have no record."""
+_UNKNOWN: Final = (
+    "the platform has no record of this event: it may still be waiting for delivery, its record and log may "
+    "have expired, or no function has received it"
+)
+_UNLISTED: Final = "others may still be waiting for it, or their record and log may have expired"
+
+
+def endpoints(service: RunDependencies) -> list[Endpoint]:
+    """Return the endpoints."""
+
+    async def get_event_status(request: Request) -> Response:
+        values = parameters.validate(request.query_params, {**PARAMETERS, "since": SINCE})
+        if "event_id" not in values:
+            raise InvalidEvent("invalid query: event_id: missing")
+        functions, since = parameters.select_functions(request, values), int(values.get("since", 0))
+        return JSONResponse(await describe_event(service, request, functions, values["event_id"], since))
+
+    return [Endpoint("GET", "/event-status", get_event_status)]
+
+
+async def describe_event(
+    service: RunDependencies, request: Request, functions: FunctionFilter, event_id: str, since: int = 0
+) -> EventStatusJson:
+    """Return what functions did with an event, redacted as needed for the sender. Raises PlatformError.
+
+    The sender must have access to `functions`. With `since`, the logs of so many seconds are searched.
+    """
+    access, query = service.data_access(request), Query(**vars(functions))
+    stored, invocations, (letters, letter_notes) = await asyncio.gather(
+        service.runs.find_by_event(query, event_id),
+        service.readers.call(service.run_search.find_invocations, query, event_id),
+        search_dead_letters(service.letters, request, functions, event_id=event_id),
+    )
+    others = [*(run_of_letter(letter) for letter in letters if letter.get("call")), *invocations.runs]
+    search = _build_search(functions, event_id, [*stored.runs, *others], since)
+    try:
+        log = await access.search_logs(search)
+    except PlatformError as error:
+        log = CorrelatedLines(steps=(), notes=(f"the logs were not searched: {error.message}; try again",))
+    logs = split_log(log.steps, event_id)
+    missing = {*logs, *(run.entry.run_id for run in others)} - {run.id for run in stored.runs}
+    deliveries = combine([*stored.runs, *await service.runs.find_all(missing), *others], logs)
+    described = await access.describe_runs([delivery.run for delivery in deliveries])
+
+    notes = [*stored.notes, *invocations.notes, *letter_notes, *log.notes]
+    if log.before:
+        notes.append("earlier log lines are omitted; to read them, search the logs for this event's ID")
+    if not deliveries and not since:
+        notes.append("only the logs of the last hour were searched; to search further back, set `since`")
+    count = len({delivery.run.function for delivery in deliveries})
+    message = f"the event was sent to {pluralize(count, 'function')}; {_UNLISTED}"
+    if not deliveries:
+        message = "the event is in the dead-letter queue" if letters else _UNKNOWN
+    return {
+        "event_id": event_id,
+        "message": message,
+        "functions": [_describe(*pair, letters) for pair in zip(deliveries, described, strict=True)],
+        "dead_letters": letters,
+        "notes": notes,
+    }
+
+
+def _build_search(functions: FunctionFilter, event_id: str, runs: Sequence[Run], seconds: int) -> LogSearch:
+    """Return a search of the last seconds, or else of the time around the runs, or of the last hour."""
+    until = now = datetime.datetime.now(datetime.UTC)
+    since = now - datetime.timedelta(seconds=seconds or DEFAULT_SINCE_SECONDS)
+    if runs and not seconds:
+        since = min(run.began_at for run in runs) - _LOG_MARGIN
+        is_open = any(run.state == RUNNING or (run.kind, run.state) == (CALL, RESENT) for run in runs)
+        until = now if is_open else max(run.ended_at for run in runs) + _LOG_MARGIN
+    return LogSearch(
+        functions=functions,
+        event_id=event_id,
+        since=int(since.timestamp() * SECOND),
+        until=int(until.timestamp() * SECOND),
+    )
+
+
+def _describe(delivery: Delivery, run: RunJson, letters: Sequence[Mapping[str, Any]]) -> DeliveryJson:
+    key, is_shared = delivery.run.entry.run_id, run["kind"] != JOB
+    return {
+        "third_party_id": run["third_party_id"],
+        "parser_id": run["parser_id"],
+        "event": run["event"],
+        "state": run["state"],
+        "attempts": run["attempts"],
+        "revision": run["revision"],
+        "ended_at": run["ended_at"],
+        "next_try_at": run["next_try_at"],
+        "error": run["error"] if run["error"]["message"] and run["state"] != SUCCEEDED else None,
+        "run_id": run["id"] if delivery.has_record else None,
+        "dead_letter": next((letter["id"] for letter in letters if run_of(letter) == key), None),
+        "lines": [line_json(line.at, line.text, is_shared=is_shared) for line in delivery.lines],
+    }

@@ -1,0 +1,278 @@
+"""Tests that the sender's event ID finds runs, dead letters and log lines, and that searches deny nothing."""
+
+import base64
+import datetime
+import json
+import time
+
+import pytest
+from starlette.responses import Response
+
+from automation.dead_letters import local_folder
+from automation.dead_letters.causes import OVERFLOW_RESPONSE
+from automation.events.model import FunctionId
+from automation.invocations.start_events import start_event_id
+from automation.logs.lines import SECOND, PodLine
+from automation.runs import search
+from automation.runs.record import REQUESTED, Entry, TriggeringEvent
+from components.manifests.function import START_EVENT, start_source
+from tests.automation.tables import cases
+from tests.service.dead_letter_helpers import running_dead_letter_service
+from tests.service.durable_helpers import deploy_refunds, start_waiting_run, wait_for_state
+from tests.service.rest_harness import TOKEN
+from tests.service.shop_harness import PRICES, STACK, WORKS, ShopHarness
+from tests.service.tenant_harness import ACME, HELLO, TOKEN_FILE, client_for
+
+LABELS, STAGED = FunctionId("shop", "labels"), FunctionId("shop..qa", "prices")
+READER, TESTER = "reader-0123456789abcdef", {"name": "tim", "rights": ["deploy"], "tenant": "shop..q*"}
+ODD_ID = "Zoë's <order>, no. 7/*"
+
+
+@pytest.fixture
+async def world(tmp_path):
+    async with running_dead_letter_service(tmp_path / "letters", tmp_path / "tokens") as letters:
+        world = ShopHarness(tmp_path, console=True, dead_letters_url=letters.url)
+        world.letters = letters
+        world.write_tokens(*TOKEN_FILE, f"{READER} name=rita rights=read")
+        for function in (PRICES, LABELS, STAGED, HELLO):
+            await world.roll_out(function, WORKS)
+        yield world
+        await world.close()
+
+
+@pytest.fixture
+def client(world):
+    return client_for(world)
+
+
+def dead_letter(world, function, event_id, *, response="KeyError: 'iban'", **attributes):
+    """Store the start event that a function has rejected."""
+    original = {"id": event_id, "source": "shop", "type": "order.created", "subject": "INV-005"}
+    error = base64.b64encode(json.dumps({"error": {"message": response}}).encode()).decode()
+    world.letters.store_dead_letter(
+        start_event_id(function, "shop", event_id),
+        **{"code": "422", "knativeerrordata": error, "data": {"card": "4242 Zürich"}, **attributes},
+        at=datetime.datetime.now(datetime.UTC).isoformat(),
+        type=START_EVENT,
+        source=start_source(function.third_party_id),
+        subject=function.parser_id,
+        invocation=json.dumps(original),
+    )
+
+
+def log_invocation(world, function, event_id, printed, seconds_ago=5, **failure):
+    at = time.time_ns() - seconds_ago * SECOND
+    end = {
+        "level": "error" if failure else "info",
+        "message": f"the event was {'not ' if failure else ''}handled",
+        "logger": "wrapper",
+        "invocation": {"id": "i-1", "duration_ms": 5},
+        "cloudevent": {"id": event_id, "source": "shop", "type": "order.created"},
+    }
+    lines = [(at - 1000, f"{printed} kn_invocation=i-1"), (at, json.dumps(end | failure))]
+    world.parts.bucket_logs.put(function, [PodLine(when, "pod", 1, text) for when, text in lines])
+
+
+async def ask(client, path, **params):
+    response = await client.get(path, params=params)
+    assert response.status_code == 200, response.text
+    return response.json()
+
+
+def names(entries):
+    return [f"{entry['third_party_id']}/{entry['parser_id']}" for entry in entries]
+
+
+async def test_each_function_is_listed_with_what_any_store_knows(world, client, terminal):
+    run = world.fail_call(PRICES, 7, revision=1, minutes_ago=1, kept=False)
+    dead_letter(world, PRICES, "e-7")
+    log_invocation(world, LABELS, "e-7", "label printed")
+    log_invocation(world, LABELS, "e-70", "mentions e-7", seconds_ago=9)
+    dead_letter(world, STAGED, "e-7")
+    for seconds_ago in (20, 10):
+        log_invocation(world, STAGED, "e-7", "trying", seconds_ago, error="KeyError: 'iban'", stack=STACK)
+    dead_letter(world, HELLO, "e-7")
+
+    status = await ask(client, "/event-status", third_party_id="shop", event_id="e-7")
+
+    labels, prices, staged = status["functions"]
+    assert (names(status["functions"]), status["notes"]) == ([str(LABELS), str(PRICES), str(STAGED)], [])
+    assert (labels["state"], labels["run_id"], labels["error"]) == ("succeeded", None, None)
+    assert [line["text"] for line in labels["lines"]] == [
+        "label printed",
+        "order.created e-7 succeeded in 5.0 ms",
+    ]
+    assert (prices["state"], prices["run_id"], prices["error"]["frames"][-1]["line"]) == ("failed", run, 8)
+    assert (staged["attempts"], staged["error"]["frames"][-1]["line"]) == (2, 8)
+    assert {prices["dead_letter"], staged["dead_letter"]} == {each["id"] for each in status["dead_letters"]}
+    opened = await client.json(f"/runs/{staged['run_id'][:8]}")
+    assert (opened["dead_letter"], opened["data"]) == (staged["dead_letter"], {"card": "4242 Zürich"})
+    assert (await client.get(f"/console/runs/{staged['run_id']}")).status_code == 200
+    exit_status, output, hints = await (await terminal(world))("runs", "show", "e-7", "--tenant", "shop")
+    assert (exit_status, "parser.py:8" in output, "label printed" in output) == (0, True, True)
+    assert "sent to 3 functions" in hints
+
+
+async def test_unknown_event_is_not_denied(world, client, terminal):
+    log_invocation(world, LABELS, "old", "long ago", seconds_ago=7200)
+
+    status = await ask(client, "/event-status", third_party_id="shop", event_id="old")
+
+    assert (status["functions"], "may still be waiting" in status["message"]) == ([], True)
+    kn = await terminal(world)
+    assert "set --since" in (await kn("runs", "show", "old"))[2]
+    assert "long ago" in (await kn("runs", "show", "old", "--since", "3h"))[1]
+    exit_status, _, error = await kn("runs", "show", "abcdef12")
+    assert (exit_status, "not found" in error, "may still be waiting" in error) == (6, False, True)
+
+
+async def test_old_run_is_found_without_reading_the_others(world, client, monkeypatch):
+    oldest, *_ = [world.fail_call(PRICES, order, 1, 200 - order, kept=False) for order in range(120)]
+    read, find = [], world.parts.runs.find
+    monkeypatch.setattr(world.parts.runs, "find", lambda run: read.append(run) or find(run))
+
+    (found,) = (await ask(client, "/event-status", third_party_id="shop", event_id="e-0"))["functions"]
+
+    assert (found["run_id"], len(read)) == (oldest, 31)
+
+
+async def test_overflow_is_waiting_and_a_later_success_wins(world, client, monkeypatch):
+    monkeypatch.setattr(local_folder, "_RETRIES", 0)  # As the consumer stores overflow.
+    overflow = base64.b64encode(OVERFLOW_RESPONSE).decode()
+    dead_letter(world, LABELS, "e-1", code="429", knativeerrordata=overflow)
+    world.fail_call(PRICES, 1, revision=1, minutes_ago=2)
+    log_invocation(world, PRICES, "e-1", "second try")
+
+    labels, prices = (await ask(client, "/event-status", event_id="e-1"))["functions"]
+
+    assert [(each["state"], each["error"]) for each in (labels, prices)] == [
+        ("waiting", None),
+        ("succeeded", None),
+    ]
+    assert (await client.get(f"/console/runs/{labels['run_id']}")).status_code == 200
+
+
+async def test_retried_durable_run_keeps_its_event(world, client):
+    await deploy_refunds(world)
+    first = await start_waiting_run(client)
+    await client.post(f"/runs/{first}/cancel")
+    await wait_for_state(client, first, "cancelled")
+    second = (await client.post(f"/runs/{first}/retry")).json()["run_id"]
+    await wait_for_state(client, second, "waiting")
+
+    runs = (await ask(client, "/event-status", third_party_id="shop", event_id="order-7"))["functions"]
+
+    assert {(run["run_id"], run["state"]) for run in runs} == {(first, "cancelled"), (second, "waiting")}
+    assert {(run["event"]["id"], run["event"]["source"]) for run in runs} == {("order-7", "shop")}
+    assert (await ask(client, "/runs", text='"order": 7'))["count"] == 2
+    assert (await ask(client_for(world, READER), "/runs", text='"order": 7'))["count"] == 0
+
+
+@cases(
+    (TOKEN, {}, [HELLO, LABELS, PRICES, STAGED]),
+    (TOKEN, {"third_party_id": "shop"}, [LABELS, PRICES, STAGED]),
+    (TOKEN, {"stage": "production"}, [HELLO, LABELS, PRICES]),
+    (TOKEN, {"third_party_id": "shop", "parser_id": "prices"}, [PRICES]),
+    (TOKEN, {"third_party_id": "shop", "stage": "qa", "parser_id": "prices"}, [STAGED]),
+    (TOKEN, {"parser_id": "prices"}, [PRICES, STAGED]),
+    (ACME, {}, [HELLO]),
+    (TESTER, {"parser_id": "prices"}, [STAGED]),
+    (TESTER, {"stage": "production"}, []),
+)
+async def test_all_lists_take_the_same_filters(token, filters, expected, world):
+    for function in (PRICES, LABELS, STAGED, HELLO):
+        for seconds_ago, event_id in ((5, ODD_ID), (9, f"{ODD_ID}2")):
+            dead_letter(world, function, event_id)
+            log_invocation(world, function, event_id, "printed", seconds_ago, error="no")
+    if token is TESTER:
+        token = (await client_for(world).post("/tokens", json=TESTER)).json()["token"]
+    client, query, expected = (
+        client_for(world, token),
+        {"event_id": ODD_ID, **filters},
+        sorted(map(str, expected)),
+    )
+
+    assert sorted(names((await ask(client, "/event-status", **query))["functions"])) == expected
+    assert sorted(names((await ask(client, "/runs", **query))["runs"])) == expected
+    assert sorted(names((await ask(client, "/logs", **query))["lines"])) == sorted(expected * 2)
+    letters = (await ask(client, "/api/dlq/letters", **query))["letters"]
+    assert sorted(letter["call"]["function"] for letter in letters) == expected
+
+
+@cases("/event-status", "/runs", "/logs", "/api/dlq/letters")
+async def test_another_tenant_cannot_be_selected(path, world):
+    response = await client_for(world, ACME).get(path, params={"third_party_id": "shop", "event_id": "e"})
+    assert response.status_code == 404
+
+
+@cases(" inv-005 ", "zürich", "iban")
+async def test_data_of_a_dead_letter_is_searched_only_with_the_permission(text, world, client):
+    dead_letter(world, PRICES, "e-1")
+    reader = client_for(world, READER)
+
+    for path in ("/runs", "/api/dlq/letters"):
+        assert [(await ask(each, path, text=text))["count"] for each in (client, reader)] == [1, 0]
+
+
+async def test_reader_without_data_gets_states_and_lines_of_code_only(world):
+    world.fail_call(PRICES, 1, revision=1, minutes_ago=1, subject="INV-005", message="KeyError: 'iban'")
+    for function in (PRICES, LABELS):
+        dead_letter(world, function, "e-1")
+        log_invocation(world, function, "e-1", "printed", error="KeyError: 'iban'", stack=STACK)
+
+    status = await ask(client_for(world, READER), "/event-status", event_id="e-1")
+
+    assert [each["error"]["message"][:9] for each in status["functions"]] == ["KeyError:"] * 2
+    assert [word for word in ("iban", "INV-005", "4242", "vat") if word in json.dumps(status)] == []
+
+
+async def test_search_reads_on_until_it_finds_and_says_where_it_stopped(world, client, monkeypatch):
+    oldest, *_ = [
+        world.fail_call(PRICES, order, 1, 300 - order, kept=False, subject="") for order in range(130)
+    ]
+    dead_letter(world, PRICES, "e-0")
+
+    page = await ask(client, "/runs", text="INV-005")
+    assert [(run["id"], run["event"]["subject"]) for run in page["runs"]] == [(oldest, "INV-005")]
+
+    monkeypatch.setattr(search, "MAX_SEARCHED_RUNS", 100)
+    first = await ask(client, "/runs", text="INV-005")
+    second = await ask(client, "/runs", text="INV-005", **{"continue": first["continue"]})
+    assert (first["runs"], [run["id"] for run in second["runs"]], second["continue"]) == ([], [oldest], None)
+
+
+async def test_search_finds_the_data_of_a_job(world, client):
+    event = TriggeringEvent(id="j-1", source="shop", type="job.start")
+    entry = Entry(kind=REQUESTED, function=PRICES, event=event, at=datetime.datetime.now(datetime.UTC))
+    world.parts.runs.add([entry], json.dumps({"data": {"payload": {"city": "Zürich"}}}).encode())
+
+    assert [run["id"] for run in (await ask(client, "/runs", text="zürich"))["runs"]] == [entry.run_id]
+    assert (await ask(client, "/runs", text="payload"))["runs"] == []
+
+
+async def test_search_names_what_it_could_not_read(world, client, monkeypatch):
+    for function in (PRICES, LABELS):
+        world.succeed_calls(function, 1, revision=1, minutes_ago=1)
+    monkeypatch.setattr(search, "MAX_SEARCHED_FUNCTIONS", 1)
+    world.letters.app = Response(status_code=503)
+
+    for path in ("/runs", "/event-status"):
+        functions, letters = (await ask(client, path, event_id="ok-1-0"))["notes"]
+        assert ("select a tenant or a function" in functions, "try again" in letters) == (True, True)
+
+
+async def test_dlq_commands_select_a_function_and_an_event(world, terminal):
+    for function, event_id in ((PRICES, "e-1"), (PRICES, "e-2"), (PRICES, "e-3"), (LABELS, "e-1")):
+        dead_letter(world, function, event_id)
+    kn = await terminal(world)
+
+    _, output, hint = await kn("dlq", "ls", "shop/prices", "--limit", "2")
+    assert (output.count("KeyError: 'iban'"), "--limit 3" in hint) == (2, True)
+    assert (await kn("dlq", "replay", "shop/prices", "--event", "e-1", "--yes"))[0] == 0
+
+    left = json.loads((await kn("dlq", "ls", "-o", "json"))[1])
+    assert [(each["call"]["function"], each["event_id"], each["type"]) for each in left] == [
+        ("shop/prices", "e-2", "order.created"),
+        ("shop/prices", "e-3", "order.created"),
+        ("shop/labels", "e-1", "order.created"),
+    ]
