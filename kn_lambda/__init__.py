@@ -15,6 +15,7 @@ __all__ = [
     "DeploymentFailed",
     "EmitError",
     "InvalidRequest",
+    "Invocation",
     "InvocationFailed",
     "NotFound",
     "Pending",
@@ -26,7 +27,7 @@ __all__ = [
 
 if TYPE_CHECKING:
     from kn_lambda.handler_api import Context, EmitError, emit, emit_async
-    from kn_lambda.sdk.client import Client, Deployment, PublishedEvent
+    from kn_lambda.sdk.client import Client, Deployment, Invocation, PublishedEvent
     from kn_lambda.sdk.errors import (
         AccessDenied,
         ClientError,

@@ -1006,7 +1006,7 @@ paths:
       responses:
         '200':
           description: >-
-            The logs of all the function's pods. As server-sent events, each log line has its timestamp as the ID and JSON (time, pod, revision, text)
+            The logs of all the function's pods. As server-sent events, each log line has its timestamp as the ID and JSON (time, pod, revision, text, level, message)
             as the data. A `state` event reports that the function scaled to zero or is running again. An `unread` event lists the pods whose logs are
             temporarily unavailable. The last event is `end`, unless the log is followed.
           content: {text/plain: {schema: {type: string}}, text/event-stream: {}}
@@ -1036,7 +1036,7 @@ paths:
       responses:
         '200':
           description: >-
-            The lines of all functions, in time order. As server-sent events, each has its timestamp as the ID and JSON (time, pod, revision, text,
+            The lines of all functions, in time order. As server-sent events, each has its timestamp as the ID and JSON (time, pod, revision, text, level, message,
             third_party_id, parser_id) as the data. An `unread` event names the logs that are temporarily unavailable. The last event is `end`, unless
             the log is followed.
           content: {text/plain: {schema: {type: string}}, text/event-stream: {}}
@@ -2623,7 +2623,10 @@ components:
               parser_id: {type: string}
               pod: {type: string}
               revision: {anyOf: [{type: integer}, {type: 'null'}]}
-              text: {type: string}
+              text: {type: string, description: The line as it was written.}
+              level: {type: string, description: Empty if the code printed the line.}
+              message: {type: string, description: 'The line as the CLI shows it, with its stack trace.'}
+              ends_invocation: {type: boolean, description: Set on the runtime's last line for an invocation.}
               uncertain: {type: boolean, description: 'Set if only its time links the line to the correlation ID.'}
             required: [time, third_party_id, parser_id, pod, revision, text]
             additionalProperties: false

@@ -20,6 +20,12 @@ PageJson = TypedDict("PageJson", {"count": int, "continue": str | None})
 """One page of a list. `continue` is None on the last page."""
 
 
+class AuditListJson(PageJson):
+    """The response of `GET /audit-events`."""
+
+    events: list[dict[str, Any]]
+
+
 class CommitJson(TypedDict):
     """The Git commit of a revision's code."""
 

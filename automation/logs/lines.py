@@ -59,6 +59,11 @@ class Message:
     """Source and ID of the event whose failed invocation it ends."""
 
     @property
+    def full_text(self) -> str:
+        """The text, followed by the stack trace if there is one."""
+        return "\n".join(filter(None, (self.text, self.stack)))
+
+    @property
     def is_error(self) -> bool:
         """Whether it reports an error."""
         return self.level not in NON_ERROR_LEVELS

@@ -1,4 +1,4 @@
-"""Onboards a customer, runs their parser on a block, recovers a missed result, and deletes the customer."""
+"""Onboards a customer, runs their parser on a block, recovers from failures, and deletes the customer."""
 
 import os
 import queue
@@ -6,6 +6,7 @@ import uuid
 
 from outcomes import receive_outcomes
 from results import publish_block, publish_missing, results, store_outcome
+from support import deploy_fix, explain_event, try_parser
 
 from kn_lambda import Client, DeploymentFailed
 
@@ -16,6 +17,12 @@ def handler(event):
     return {"total": sum(event["transfers"]), "has_key": "API_KEY" in os.environ}
 """
 BLOCK = {"number": 17, "transfers": [12, 30]}
+LEDGER = """\
+def handler(event):
+    print("booking", event["currency"])
+    return {"EUR": 1}[event["currency"]]
+"""
+PAYMENT = {"currency": "GBP"}
 
 client = Client(os.environ["KN_LAMBDA_SERVER"], os.environ["KN_LAMBDA_TOKEN"])
 customer = f"customer-{uuid.uuid4().hex[:8]}"
@@ -49,6 +56,15 @@ try:
 
     for outcome in results.values():
         print("outcome:", outcome["result"] if outcome["succeeded"] else outcome["error"])
+
+    ledger = f"{customer}/ledger"
+    client.deploy(ledger, LEDGER, spec={"on": ["payment.received"]})
+    print("test:", try_parser(client, ledger, PAYMENT))
+    client.publish("payment.received", PAYMENT, tenant=customer, id="order-4711")
+    callbacks.get(timeout=120)
+    print("order-4711:", explain_event(client, customer, "order-4711"))
+    print("retried after the fix:", deploy_fix(client, ledger, LEDGER.replace("EUR", "GBP")))
+    print("succeeded:", callbacks.get(timeout=120)["succeeded"])
 except DeploymentFailed as error:
     print("show this to the customer:", error)
 finally:

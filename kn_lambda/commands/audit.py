@@ -3,6 +3,7 @@
 from argparse import Namespace
 from itertools import islice
 
+from automation.api_types.common import AuditListJson
 from kn_lambda.api.connection import connect_service
 from kn_lambda.commands.tenants import parse_time
 from kn_lambda.terminal.output import Output, table
@@ -13,7 +14,7 @@ def list_events(args: Namespace, output: Output) -> None:
     times = {name: parse_time(text) for name in ("since", "until") if (text := getattr(args, name))}
     query, limit = {"user": args.user, "third_party_id": args.listed_tenant, **times}, max(args.limit, 0)
     with connect_service(args) as service:
-        pages = service.pages(dict, "/audit-events", limit + 1, **query)
+        pages = service.pages(AuditListJson, "/audit-events", limit + 1, **query)
         found = list(islice((event for page in pages for event in page["events"]), limit + 1))
     events = found[:limit]
     rows = [

@@ -6,12 +6,12 @@ import json
 import math
 import os
 import re
-import time
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import IO, Any, Final, TypeVar, cast
+from typing import IO, Any, Final
+from urllib.parse import unquote
 
 from kn_lambda.api.responses import Response
 from kn_lambda.api.transport import (
@@ -27,6 +27,7 @@ from kn_lambda.api.transport import (
 from kn_lambda.redaction import register_token
 from kn_lambda.sdk import archives
 from kn_lambda.sdk.errors import (
+    ClientError,
     DeploymentFailed,
     InvalidRequest,
     InvocationFailed,
@@ -35,21 +36,21 @@ from kn_lambda.sdk.errors import (
     Unavailable,
     translate_errors,
 )
-from kn_lambda.sdk.json_values import build_data_fields, decode_body, encode_json, encode_payload
+from kn_lambda.sdk.json_values import build_data_fields, decode_body, encode_json, encode_payload, to_plain
+from kn_lambda.sdk.names import PRODUCTION, check_id, qualify_name, qualify_tenant, require_string
+from kn_lambda.sdk.polling import poll
+from kn_lambda.sdk.support import MAX_PAGE_SIZE, SupportMethods
 
-_PRODUCTION: Final = "production"
 _WAIT_SECONDS: Final = 900.0
 _MAX_POLL_SECONDS: Final = 30
-_MAX_PAGE_SIZE: Final = 100
+_RECORD_SECONDS: Final = 15.0
+_MAX_OUTPUT_LINES: Final = 1000
 _PLATFORM_TYPE: Final = re.compile(
     r"io\.knative\.lambda\.|network\.notifi\.lambda\.|dev\.knative\.sources\.ping\Z"
 )
 _AMBIGUOUS_IN_TYPE: Final = re.compile(r'[%"\x00-\x1f\x7f]|^\s|\s$')
 """Copies from `automation.events.event_rules`, which the client cannot import. A test compares them."""
 _SECRETS_IN_PROGRESS: Final = ("applying", "restarting", "restoring")
-_ID: Final = re.compile(r"(?!.*\.\.)[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
-
-_Json = TypeVar("_Json")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -72,7 +73,24 @@ class PublishedEvent:
     subscribers: tuple[str, ...]
 
 
-class Client:
+@dataclass(frozen=True, kw_only=True)
+class Invocation:
+    """The outcome of `test_invoke`."""
+
+    event_id: str
+    result: Any
+    error: InvocationFailed | None
+    output: tuple[str, ...] = ()
+    """The lines that the handler has printed or logged."""
+    run_id: str | None = None
+    file: str | None = None
+    line: int | None = None
+    """Where the function's own code has failed."""
+    is_complete: bool = False
+    """Whether the log and the run have arrived in time."""
+
+
+class Client(SupportMethods):
     """Deploys and runs functions, whose names are `TENANT/NAME`. Thread-safe. Methods raise ClientError."""
 
     def __init__(self, url: str, token: str, *, timeout: float = TIMEOUT_SECONDS) -> None:
@@ -93,7 +111,7 @@ class Client:
         *,
         spec: Mapping[str, Any] | None = None,
         use_function_yaml: bool | Collection[str] = False,
-        stage: str = _PRODUCTION,
+        stage: str = PRODUCTION,
         timeout: float = _WAIT_SECONDS,
     ) -> Deployment:
         """Deploy code, and wait until it is ready.
@@ -102,7 +120,7 @@ class Client:
         `spec` and `use_function_yaml` replace all settings. Without them, the function keeps its settings.
         `use_function_yaml` can list the sections that the file may have.
         """
-        function = _qualify_name(name, stage)
+        function = qualify_name(name, stage)
         excluded: list[str] = []
 
         def find_handler(folder: Path) -> str:
@@ -134,46 +152,46 @@ class Client:
         revision: int | None = None,
         spec: Mapping[str, Any] | None = None,
         use_function_yaml: bool | Collection[str] = False,
-        stage: str = _PRODUCTION,
+        stage: str = PRODUCTION,
         timeout: float = _WAIT_SECONDS,
     ) -> Deployment:
         """Deploy the image that runs in another stage, and wait. The settings are as for `deploy`."""
         source = {"type": "stage", "stage": _without_none(name=from_stage, revision=revision)}
-        return self._deploy(_qualify_name(name, stage), source, spec, use_function_yaml, timeout)
+        return self._deploy(qualify_name(name, stage), source, spec, use_function_yaml, timeout)
 
     def rollback(
         self,
         name: str,
         *,
         revision: int | None = None,
-        stage: str = _PRODUCTION,
+        stage: str = PRODUCTION,
         timeout: float = _WAIT_SECONDS,
     ) -> Deployment:
         """Restore a revision, by default the previous one that worked, and wait until it is ready."""
-        function = _qualify_name(name, stage)
+        function = qualify_name(name, stage)
         with translate_errors():
             reply = self._send_command("function.rollback", function, _without_none(revision=revision))
         return self._follow(function, reply, timeout)
 
     def wait(
-        self, name: str, id: str, *, stage: str = _PRODUCTION, timeout: float = _WAIT_SECONDS
+        self, name: str, id: str, *, stage: str = PRODUCTION, timeout: float = _WAIT_SECONDS
     ) -> Deployment:
         """Continue to wait for a deployment that has raised Pending."""
-        return self._follow(_qualify_name(name, stage), {"event_id": id}, timeout)
+        return self._follow(qualify_name(name, stage), {"event_id": id}, timeout)
 
     @translate_errors()
-    def delete(self, name: str, *, stage: str = _PRODUCTION) -> None:
+    def delete(self, name: str, *, stage: str = PRODUCTION) -> None:
         """Delete a function, if it exists."""
-        self._send_command("service.delete", _qualify_name(name, stage), {})
+        self._send_command("service.delete", qualify_name(name, stage), {})
 
     @translate_errors()
-    def list_functions(self, tenant: str | None = None, *, stage: str = _PRODUCTION) -> list[dict[str, Any]]:
+    def list_functions(self, tenant: str | None = None, *, stage: str = PRODUCTION) -> list[dict[str, Any]]:
         """Return summaries of the functions in a stage, of one tenant or of all."""
-        query = {"third_party_id": None if tenant is None else _qualify_tenant(tenant, stage)}
-        suffix = "" if stage == _PRODUCTION else _check_id(stage)
+        query = {"third_party_id": None if tenant is None else qualify_tenant(tenant, stage)}
+        suffix = "" if stage == PRODUCTION else check_id(stage)
         functions: list[dict[str, Any]] = []
         while True:
-            page = self._transport.get("/functions", limit=_MAX_PAGE_SIZE, **query)
+            page = self._transport.get("/functions", limit=MAX_PAGE_SIZE, **query)
             if names := page.get("unreadable"):  # Otherwise they would look deleted.
                 raise Unavailable(f"cannot read the records of {', '.join(names)}; run `kn-lambda doctor`")
             functions += (
@@ -182,37 +200,54 @@ class Client:
                 if each["third_party_id"].partition("..")[2] == suffix and each["phase"] != "deleted"
             )
             if not page["continue"]:
-                return _to_plain(functions)
+                return to_plain(functions)
             query["continue"] = page["continue"]
 
     @translate_errors()
-    def get_function(self, name: str, *, stage: str = _PRODUCTION) -> dict[str, Any]:
+    def get_function(self, name: str, *, stage: str = PRODUCTION) -> dict[str, Any]:
         """Return a function with its status, its settings and its revisions."""
-        function = self._transport.get(function_path(_qualify_name(name, stage)))
+        function = self._transport.get(function_path(qualify_name(name, stage)))
         if function.get("deleted_at"):
             raise NotFound(f"function {name} was deleted", status=404, code="not_found")
-        return _to_plain(function)
+        return to_plain(function)
+
+    def invoke(self, name: str, payload: Any = None, *, stage: str = PRODUCTION) -> Any:
+        """Invoke a function with a JSON value or bytes, and return the handler's return value."""
+        return _read_result(self._send_invocation(name, payload, stage))
+
+    def test_invoke(
+        self, name: str, payload: Any = None, *, stage: str = PRODUCTION, timeout: float = _RECORD_SECONDS
+    ) -> Invocation:
+        """Invoke a function, and wait for its log and its run. A failure of the function is returned too."""
+        response, result, error = self._send_invocation(name, payload, stage), None, None
+        try:
+            result = _read_result(response)
+        except InvocationFailed as failure:
+            result, error = failure.result, failure
+        event_id = unquote(response.headers.get("ce-causationid", ""))
+        invocation = Invocation(event_id=event_id, result=result, error=error)
+        with contextlib.suppress(ClientError):  # The function has run, so its result must not be lost.
+            for _ in poll(timeout) if event_id else ():
+                lines = self.get_logs(name, event_id=event_id, tail=_MAX_OUTPUT_LINES, stage=stage)
+                output = tuple(line["text"] for line in lines if not line.get("ends_invocation"))
+                invocation = replace(invocation, output=output)
+                for found in self.get_event(name, event_id, stage=stage)["functions"]:
+                    frames = (found["error"] or {}).get("frames") or [{}]
+                    place = {key: frames[-1].get(key) for key in ("file", "line")}
+                    invocation = replace(invocation, run_id=found["run_id"], **place)
+                if invocation.run_id and len(output) < len(lines):
+                    invocation = replace(invocation, is_complete=True)
+                    break
+            if error and invocation.run_id:  # Otherwise `retry_all` would run the sample again.
+                with translate_errors():
+                    self._transport.request("POST", build_path("runs", invocation.run_id, "cancel"), b"")
+        return invocation
 
     @translate_errors()
-    def invoke(self, name: str, payload: Any = None, *, stage: str = _PRODUCTION) -> Any:
-        """Invoke a function with a JSON value or bytes, and return the handler's return value."""
+    def _send_invocation(self, name: str, payload: Any, stage: str) -> Response:
         content_type, content = encode_payload(payload)
-        path, headers = function_path(_qualify_name(name, stage)), {"Content-Type": content_type}
-        response = self._transport.request("POST", path, content, headers=headers, repeatable=False)
-        try:
-            reply = response.json()
-        except RecursionError:
-            message = "the handler's result is nested too deeply; return that part as a string"
-            raise InvocationFailed(message, status=response.status, code="RUNTIME_ERROR") from None
-        if error := reply.get("error"):
-            result = _to_plain(reply.get("result", {}))
-            status = result.get("statusCode", response.status)
-            raise InvocationFailed(
-                error["message"], status=status, code=error["code"], result=decode_body(result)
-            )
-        if "run_id" in reply:
-            raise Pending(reply["message"], id=reply["run_id"])
-        return decode_body(_to_plain(reply["result"]))
+        path, headers = function_path(qualify_name(name, stage)), {"Content-Type": content_type}
+        return self._transport.request("POST", path, content, headers=headers, repeatable=False)
 
     @translate_errors()
     def publish(
@@ -221,7 +256,7 @@ class Client:
         data: Any = None,
         *,
         tenant: str | None,
-        stage: str = _PRODUCTION,
+        stage: str = PRODUCTION,
         source: str = SOURCE,
         id: str = "",
         allow_no_subscribers: bool = False,
@@ -233,9 +268,9 @@ class Client:
             raise InvalidRequest(
                 f"invalid type {type!r}; remove percent signs, quotes, control characters and outer spaces"
             )
-        if tenant is None and stage != _PRODUCTION:
+        if tenant is None and stage != PRODUCTION:
             raise InvalidRequest(f"a shared source does not reach the stage {stage!r}; pass a tenant")
-        tenant_id = None if tenant is None else _qualify_tenant(tenant, stage)
+        tenant_id = None if tenant is None else qualify_tenant(tenant, stage)
         event = build_event(type, None, id=id, thirdpartyid=tenant_id)
         event |= {"source": source, **build_data_fields(data)}
         if allow_no_subscribers:
@@ -244,58 +279,18 @@ class Client:
         return PublishedEvent(id=event["id"], subscribers=tuple(reply["takers"]))
 
     @translate_errors()
-    def get_logs(self, name: str, *, tail: int = 100, stage: str = _PRODUCTION) -> list[dict[str, Any]]:
-        """Return the last lines of a function's log, oldest first."""
-        lines = []
-        path = function_path(_qualify_name(name, stage), "logs")
-        for kind, data, _ in self._transport.stream_events(path, tail=str(tail)):
-            if kind == "unread":
-                raise Unavailable(json.loads(data)["message"])
-            if kind == "message":
-                lines.append(json.loads(data))
-        return lines
-
-    @translate_errors()
-    def list_runs(self, name: str, *, limit: int = 100, stage: str = _PRODUCTION) -> list[dict[str, Any]]:
-        """Return a function's recorded runs, newest first."""
-        tenant_id, function = _qualify_name(name, stage).split("/")
-        query = {"third_party_id": tenant_id, "parser_id": function, "all": "true"}
-        runs: list[dict[str, Any]] = []
-        while len(runs) < limit:
-            page = self._transport.get("/runs", limit=min(limit - len(runs), _MAX_PAGE_SIZE), **query)
-            runs += page["runs"]
-            if not page["continue"]:
-                break
-            query["continue"] = page["continue"]
-        return _to_plain(runs)
-
-    def get_run(self, id: str, *, tenant: str | None = None) -> dict[str, Any]:
-        """Return a run with its event and its result. With `tenant`, it finds only that tenant's runs."""
-        owner = tenant if tenant is None else _check_id(tenant)
-        try:
-            with translate_errors():
-                run = self._transport.get(build_path("runs", id))
-            if owner in (None, run["third_party_id"].partition("..")[0]):
-                return _to_plain(run)
-        except NotFound:
-            if owner is None:
-                raise
-        # A customer must not learn whether another one has this run.
-        raise NotFound(f"tenant {owner} has no run {id[:100]!r}", status=404, code="not_found")
-
-    @translate_errors()
     def set_secrets(
         self,
         owner: str,
         values: Mapping[str, str],
         *,
-        stage: str = _PRODUCTION,
+        stage: str = PRODUCTION,
         timeout: float = _WAIT_SECONDS,
     ) -> None:
         """Store secrets for a function or a tenant, and wait until the functions that use them restart."""
         path = _secrets_path(owner, stage)
         change = self._request("POST", path, {"values": dict(values)}, repeatable=False).json()
-        for _ in _poll(timeout):
+        for _ in poll(timeout):
             if change["status"] in _SECRETS_IN_PROGRESS:
                 change = self._transport.get(build_path("secret-changes", change["id"]))
             if change["status"] not in _SECRETS_IN_PROGRESS:
@@ -312,29 +307,38 @@ class Client:
             raise DeploymentFailed("; a restart failed: ".join([outcome, *failures]), code=change["status"])
 
     @translate_errors()
-    def list_secrets(self, owner: str, *, stage: str = _PRODUCTION) -> list[str]:
+    def list_secrets(self, owner: str, *, stage: str = PRODUCTION) -> list[str]:
         """Return the keys of a function's or a tenant's secrets."""
         return list(self._transport.get(_secrets_path(owner, stage))["keys"])
 
     @translate_errors()
-    def delete_secret(self, owner: str, key: str, *, stage: str = _PRODUCTION) -> None:
+    def delete_secret(self, owner: str, key: str, *, stage: str = PRODUCTION) -> None:
         """Delete a secret that no function uses."""
         self._transport.request("DELETE", _secrets_path(owner, stage) + build_path(key))
 
     @translate_errors()
     def get_usage(
-        self, tenant: str | None = None, *, since: datetime | None = None, until: datetime | None = None
+        self,
+        tenant: str | None = None,
+        *,
+        since: datetime | None = None,
+        until: datetime | None = None,
+        by_function: bool = False,
     ) -> dict[str, Any]:
         """Return the usage report of one tenant or of all. The default period is the current month."""
         times = _without_none(since=since, until=until)
         query = {name: value.astimezone(UTC).isoformat() for name, value in times.items()}
-        tenant_id = None if tenant is None else _check_id(tenant)
-        return _to_plain(self._transport.get("/usage", third_party_id=tenant_id, **query))
+        tenant_id = None if tenant is None else check_id(tenant)
+        return to_plain(
+            self._transport.get(
+                "/usage", third_party_id=tenant_id, by_function=by_function and "true", **query
+            )
+        )
 
     @translate_errors()
     def list_tenants(self) -> list[dict[str, Any]]:
         """Return the tenants with their states and quotas."""
-        return _to_plain(list(self._transport.get("/tenants")["tenants"]))
+        return to_plain(list(self._transport.get("/tenants")["tenants"]))
 
     @translate_errors()
     def set_tenant(
@@ -342,22 +346,22 @@ class Client:
     ) -> None:
         """Create or change a tenant. An omitted argument leaves its setting as it is."""
         body = _without_none(quotas=None if quotas is None else dict(quotas), suspended=suspended)
-        self._request("PUT", build_path("tenants", _check_id(tenant)), body)
+        self._request("PUT", build_path("tenants", check_id(tenant)), body)
 
     @translate_errors()
     def delete_tenant(
         self, tenant: str, *, dry_run: bool = False, timeout: float = _WAIT_SECONDS
     ) -> dict[str, Any]:
         """Delete everything of a tenant in all stages, wait for that, and report what remains."""
-        path = build_path("tenants", _check_id(tenant))
+        path = build_path("tenants", check_id(tenant))
         report = self._transport.request("DELETE", path, query={"dry_run": dry_run and "true"}).json()
         if dry_run:
-            return _to_plain(report)
-        for _ in _poll(timeout):
+            return to_plain(report)
+        for _ in poll(timeout):
             # Only a dry run is repeated, because a deletion would start again after its rejection.
             progress = self._transport.request("DELETE", path, query={"dry_run": "true"}).json()
             if progress["state"] == "deleted":
-                return _to_plain(progress | {"functions": report["functions"]})
+                return to_plain(progress | {"functions": report["functions"]})
             if progress["state"] != "deleting":
                 raise InvalidRequest(f"tenant {tenant} is {progress['state']}: its deletion was not approved")
             if plans := progress["pending_approvals"]:
@@ -401,7 +405,7 @@ class Client:
     @translate_errors()
     def _follow(self, function: str, reply: Mapping[str, Any], timeout: float) -> Deployment:
         event_id, message = reply["event_id"], ""
-        for remaining in _poll(timeout):
+        for remaining in poll(timeout):
             seconds = int(min(remaining, self._poll_seconds))
             found = self._transport.get(
                 function_path(function), deployment=event_id, wait=seconds, **RECORD_ONLY
@@ -423,54 +427,34 @@ class Client:
         return self._transport.request(method, path, content, headers=headers, repeatable=repeatable)
 
 
-def _poll(timeout: float) -> Iterator[float]:
-    """Yield the remaining seconds at once, and then at most once a second until the timeout."""
-    deadline = time.monotonic() + timeout
-    while True:
-        started_at = time.monotonic()
-        yield max(0.0, deadline - started_at)
-        if time.monotonic() >= deadline:
-            return
-        time.sleep(max(0.0, min(started_at + 1, deadline) - time.monotonic()))
-
-
-def _check_id(text: str) -> str:
-    """Reject an ID that could select another tenant, stage or route, because it may come from a customer."""
-    if not _ID.fullmatch(_require_string(text)):
-        raise InvalidRequest(
-            f"invalid name {text[:100]!r}; allowed: 1 to 63 letters, digits, '.', '-' and '_', starting and "
-            "ending with a letter or digit, without '..'"
+@translate_errors()
+def _read_result(response: Response) -> Any:
+    """Return the handler's return value. It can be large, so it is parsed once, into ordinary values."""
+    try:
+        reply = json.loads(response.body)
+    except RecursionError:
+        message = "the handler's result is nested too deeply; return that part as a string"
+        raise InvocationFailed(message, status=response.status, code="RUNTIME_ERROR") from None
+    except ValueError:
+        reply = None
+    if not isinstance(reply, dict) or not (reply.get("error") or {"run_id", "result"} & reply.keys()):
+        raise response.unexpected_error("a result")
+    if reply.get("error"):
+        error, result = response.json()["error"], reply.get("result", {})
+        status = result.get("statusCode", response.status)
+        raise InvocationFailed(
+            error["message"], status=status, code=error["code"], result=decode_body(result)
         )
-    return text
-
-
-def _require_string(name: object) -> str:
-    if not isinstance(name, str):
-        raise InvalidRequest(f"invalid name {name!r:.100} of type {type(name).__name__}; pass a string")
-    return name
-
-
-def _qualify_tenant(tenant: str, stage: str) -> str:
-    return _check_id(tenant) + ("" if stage == _PRODUCTION else f"..{_check_id(stage)}")
-
-
-def _qualify_name(name: str, stage: str) -> str:
-    tenant, slash, function = _require_string(name).partition("/")
-    if not slash:
-        raise InvalidRequest(f"invalid function {name[:100]!r}; use TENANT/NAME, such as acme/parser")
-    return f"{_qualify_tenant(tenant, stage)}/{_check_id(function)}"
+    if "run_id" in reply:
+        raise Pending(reply["message"], id=reply["run_id"])
+    return decode_body(reply["result"])
 
 
 def _secrets_path(owner: str, stage: str) -> str:
-    if "/" in _require_string(owner):
-        return function_path(_qualify_name(owner, stage), "secrets")
-    return build_path("tenants", _qualify_tenant(owner, stage), "secrets")
+    if "/" in require_string(owner):
+        return function_path(qualify_name(owner, stage), "secrets")
+    return build_path("tenants", qualify_tenant(owner, stage), "secrets")
 
 
 def _without_none(**fields: Any) -> dict[str, Any]:
     return {name: value for name, value in fields.items() if value is not None}
-
-
-def _to_plain(value: _Json) -> _Json:
-    """Return a value with ordinary dictionaries. Those of a response raise the transport's errors."""
-    return cast("_Json", json.loads(json.dumps(value)))

@@ -27,7 +27,7 @@ class AccessDenied(ClientError):
 
 
 class NotFound(ClientError):
-    """The function, the run or the secret does not exist."""
+    """The function, the run, the dead letter or the secret does not exist."""
 
 
 class Unavailable(ClientError):

@@ -5,12 +5,14 @@ import datetime
 import json
 from collections.abc import Mapping
 from decimal import Decimal
-from typing import Any, Final
+from typing import Any, Final, TypeVar, cast
 from uuid import UUID
 
 from kn_lambda.sdk.errors import InvalidRequest, InvocationFailed
 
 _BINARY: Final = "application/octet-stream"
+
+_Json = TypeVar("_Json")
 
 
 def encode_json(value: Any) -> bytes:
@@ -58,3 +60,8 @@ def _convert(value: object) -> object:
     if isinstance(value, bytes) and any(base.__name__ == "HexBytes" for base in type(value).__mro__):
         return f"0x{bytes.hex(value)}"
     raise TypeError(f"it contains a {type(value).__qualname__}")
+
+
+def to_plain(value: _Json) -> _Json:
+    """Return a value with ordinary dictionaries. Those of a response raise the transport's errors."""
+    return cast("_Json", json.loads(json.dumps(value)))

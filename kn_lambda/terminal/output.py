@@ -119,7 +119,7 @@ class Output:
 
     def format_log_message(self, message: "Message") -> str:
         """Format a function's log message, followed by its stack trace if it has one."""
-        text = sanitize_lines("\n".join(filter(None, (message.text, message.stack))))
+        text = sanitize_lines(message.full_text)
         level = self.colorize("red" if message.is_error else "dim", message.level)
         return f"{level}: {text}" if level else text
 

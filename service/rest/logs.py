@@ -31,7 +31,7 @@ from automation.events.string_formats import Syntax
 from automation.functions.printed_lines import split_invocation
 from automation.logs.event_logs import CorrelatedLine, LogSearch
 from automation.logs.invocation_lines import is_uncertain
-from automation.logs.lines import SECOND, PodLine
+from automation.logs.lines import SECOND, PodLine, parse_printed
 from automation.logs.queries import FunctionLogs, LogBatch, Query
 from automation.logs.stage_logs import StageBatch, StageLogs
 from automation.status.live_status import LiveStatus
@@ -263,11 +263,15 @@ def _line_json(
     line: PodLine, function: FunctionId | None = None, *, uncertain: bool = False
 ) -> dict[str, object]:
     timestamp = datetime.datetime.fromtimestamp(line.at / SECOND, datetime.UTC)
+    message = parse_printed(text := split_invocation(line.text)[0])
     return {
         "time": timestamp.isoformat(),
         "pod": line.pod,
         "revision": line.revision,
-        "text": split_invocation(line.text)[0],
+        "text": text,
+        "level": message.level,
+        "message": message.full_text,
+        **({"ends_invocation": True} if message.ends_invocation else {}),
         **({"third_party_id": function.third_party_id, "parser_id": function.parser_id} if function else {}),
         **({"uncertain": True} if uncertain else {}),
     }

@@ -145,11 +145,11 @@ async def test_job_runs_and_failed_runs_are_retried(kn):
     for month in (15, 14, 13):
         output = (await kn(f"""invoke report '{{"month": {month}}}'""", Exit.FAILED)).err
     failed = re.search(r"ValueError: there is no month 13\n.*runs show (\w+)", output)[1]
-    await kn.wait_for_output("3 failed invocations", "runs retry --all report --dry-run")
+    await kn.wait_for_output("3 failed runs", "runs retry --all report --dry-run")
     output = (await kn.wait_for_output("parser.py, line 6", f"runs show {failed}")).out
     assert output.startswith("ValueError: there is no month 13")
     assert "there is no month 13" in (await kn("events report")).out
     await kn("deploy report --env MONTHS=15")
     await kn(f"runs retry {failed}")
     await kn.wait_for_run(failed, "succeeded")
-    assert (await kn("runs retry --all report --yes")).out.count("succeeded") == 2
+    assert "0 dead letters and 2 failed runs" in (await kn("runs retry --all report --yes")).out

@@ -3,10 +3,11 @@
 import asyncio
 import uuid
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import pytest
 
-from kn_lambda import Client, DeploymentFailed, InvocationFailed, NotFound, Pending
+from kn_lambda import AccessDenied, Client, DeploymentFailed, InvocationFailed, NotFound, Pending
 from local.api_tokens import tokens_file
 from tests.waiting import eventually
 
@@ -82,8 +83,54 @@ def promote_fail_and_roll_back(client, tenant, name):
     assert client.delete_tenant(tenant, dry_run=True)["functions"] == []
 
 
+def staff_a_support_desk(client, tenant, name):
+    client.set_secrets(name, {"FACTOR": "2"})
+    client.deploy(name, FILES, use_function_yaml=True)
+    passed, failed = (client.test_invoke(name, payload, timeout=60) for payload in ({"amount": 4}, {}))
+    assert (passed.result, passed.output, passed.error, passed.is_complete) == (
+        {"total": 8},
+        ("parsing 4",),
+        None,
+        True,
+    )
+    assert (str(failed.error), failed.file, failed.line) == ("KeyError: 'amount'", "parser.py", 6)
+    assert client.get_run(passed.run_id)["event"]["id"] == passed.event_id
+    assert client.retry_all(name, dry_run=True)["runs"] == 0
+
+    for event_id in ("order-1", "order-2"):
+        client.publish("transfer.seen", {}, tenant=tenant, id=event_id)
+    eventually(lambda: client.list_dead_letters(tenant), until=lambda letters: len(letters) == 2)
+    [letter] = client.list_dead_letters(name, event_id="order-1")
+    [line] = eventually(lambda: client.get_logs(name, event_id="order-1"))
+    assert (line["level"], line["text"].startswith("transfer.seen order-1 failed"), line["raw"][0]) == (
+        "error",
+        True,
+        "{",
+    )
+    [run] = eventually(lambda: client.list_runs(tenant, text="order-2"))
+    with pytest.raises(NotFound):
+        client.replay_dead_letter(tenant[:-1], letter["id"])
+    with pytest.raises(NotFound):
+        client.retry_run(run["id"], tenant=tenant[:-1])
+    client.pause(name)
+    with pytest.raises(AccessDenied, match="paused"):
+        client.invoke(name)
+    client.resume(name)
+    client.deploy(name, FILES | {"parser.py": "def handler(event): print('fixed')"})
+    client.replay_dead_letter(tenant, letter["id"])
+    assert client.retry_run(run["id"], tenant=tenant) == run["id"]
+    for event_id in ("order-1", "order-2"):
+        read_event = partial(client.get_event, tenant, event_id)
+        eventually(
+            read_event, until=lambda event: [each["state"] for each in event["functions"]] == ["succeeded"]
+        )
+    assert client.list_dead_letters(tenant) == []
+    assert "functions" in client.get_usage(tenant, by_function=True)["tenants"][0]
+
+
 @pytest.mark.parametrize(
-    "scenario", [deploy_and_run, pytest.param(promote_fail_and_roll_back, marks=pytest.mark.long)]
+    "scenario",
+    [deploy_and_run, staff_a_support_desk, pytest.param(promote_fail_and_roll_back, marks=pytest.mark.long)],
 )
 async def test_backend_needs_only_the_client(session, scenario):
     client = Client(session.addresses.service, tokens_file(session.addresses).read_text())

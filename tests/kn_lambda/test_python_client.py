@@ -28,7 +28,7 @@ BUSY = Response(503, {"error": "storage is unavailable"}, {"Retry-After": "1"})
 
 @pytest.fixture
 def plane(clock, monkeypatch, capsys):
-    monkeypatch.setattr("kn_lambda.sdk.client.time", clock)
+    monkeypatch.setattr("kn_lambda.sdk.polling.time", clock)
     with TinyServer() as plane:
         plane.client = Client(plane.url, TOKEN)
         yield plane
@@ -118,6 +118,13 @@ def test_invalid_argument_sends_nothing(plane, tmp_path):
         lambda: client.publish("order.paid", tenant=""),
         lambda: client.publish("io.knative.lambda.command.service.delete", tenant="acme"),
         lambda: client.get_usage(""),
+        lambda: client.get_event("acme", ""),
+        lambda: client.get_event("acme..test", "order-1"),
+        lambda: client.get_logs(NAME, event_id=""),
+        lambda: client.list_runs(NAME, text=""),
+        lambda: client.list_dead_letters(""),
+        lambda: client.replay_dead_letter(NAME, None),
+        lambda: client.pause("acme"),
         lambda: client.set_tenant(42),
         lambda: client.list_secrets(42),
         lambda: client.deploy(NAME, io.StringIO("text")),

@@ -39,6 +39,7 @@ class Recorder:
         self.lookups = None
         self.deps = Mock(tenants=Mock(load=AsyncMock()))
         self.stored_tokens = None
+        self.audit_log = Mock(record=lambda *_, **__: contextlib.nullcontext())
         self.gate = asyncio.Event()
         self.gate.set()
         self.process_exits = ProcessExits(lambda function: ())
