@@ -20,7 +20,7 @@ from automation.events.model import FunctionId
 from automation.events.outbox_events import Kind, OutboxEvent
 from automation.events.types import TYPE_PREFIX
 from automation.outbox import cloudevents, lifecycle_data
-from automation.outbox.audit_store import AuditStore
+from automation.outbox.audit_store import ENVIRONMENT, AuditStore
 from automation.outbox.sinks import EventRejected, GuardedSink
 from automation.periodic.periodic_tasks import ShouldStop
 from automation.ports import ObjectStore
@@ -35,8 +35,6 @@ UNKNOWN: Final = "unknown"
 """Status of a change that was interrupted, and may have been applied."""
 
 _MAX_CHANGE_TIME: Final = datetime.timedelta(minutes=5)
-_ENVIRONMENT: Final = "_environment"
-"""Stands for the tenant of a change that has none. No tenant has this ID, so no function gets the event."""
 _KEY: Final = re.compile(rf"{naming.AUDIT_EVENTS}\d{{8}}T[\d.]+/[0-9a-f-]+")
 """An existing bucket may have other objects below the prefix."""
 _LOG: Final = logging.getLogger(__name__)
@@ -152,7 +150,7 @@ class AuditLog:
             kind=Kind.AUDIT,
         )
         # The source decides which tenant's functions can subscribe. No function's name starts with `_`.
-        subject = FunctionId(tenant or _ENVIRONMENT, f"_{resource}")
+        subject = FunctionId(tenant or ENVIRONMENT, f"_{resource}")
         document = cloudevents.cloud_event(event, subject)
         if status == APPLIED:
             self.store.add(document)

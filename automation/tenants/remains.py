@@ -45,7 +45,7 @@ def list_remains(
         else f"its code in s3://{settings.source_bucket}/{naming.OWN_SOURCES}{tenant}/ and in the folders of "
         "its stages, because the stack did not create that bucket; delete it before you reuse the ID",
         "usage": f"the hourly usage of its functions, for {settings.tenants.usage_days} days",
-        "audit": f"its audit events, for {settings.storage.context_days} days",
+        "audit": f"the audit event of its deletion, for {settings.storage.context_days} days",
         "images": f"its images in {settings.image_repository}"
         + (f", until they have been unused for {minutes} minutes" if minutes else "")
         + ", and layers in the build cache",

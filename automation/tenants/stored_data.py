@@ -13,6 +13,7 @@ from automation.concurrency.listings import ReadableBucket, TenantKeys
 from automation.durable import journal, open_runs
 from automation.invocations import delayed_events, signed_invocations
 from automation.logs import stored_logs
+from automation.outbox import audit_store
 from automation.plans import pending_plan_index
 from automation.provenance import chain
 from automation.quotas import stage_expiries
@@ -23,6 +24,7 @@ from automation.tenants import held_events
 _GROUP_SIZE: Final = 1000
 """A tenant can have millions of held events, runs and logs, whose keys would not fit into memory."""
 _TENANT_KEYS: Final = (
+    *audit_store.TENANT_KEYS,
     *built_images.TENANT_KEYS,
     *chain.TENANT_KEYS,
     *delayed_events.TENANT_KEYS,

@@ -1,6 +1,7 @@
 """Audit events of changes that are in no function's record."""
 
 from dataclasses import replace
+from itertools import chain
 
 import pytest
 
@@ -9,6 +10,7 @@ from automation.events.function_ids import tenant_of
 from automation.events.outbox_events import Kind
 from automation.outbox.audit_log import AuditEntry
 from automation.outbox.audit_store import AuditQuery
+from automation.tenants import stored_data
 from tests.automation.outbox_harness import EmittingWorld, validated_data
 from tests.waiting import eventually
 
@@ -127,3 +129,18 @@ async def test_events_are_read_by_user_tenant_and_time(world):
     assert numbers(since=times[1], until=times[3]) == "21"
     _, after = world.automation.audit_log.store.read(AuditQuery(limit=2, user="ann"))
     assert numbers(user="ann", after=after) == "0"
+
+
+async def test_only_the_deletion_outlasts_a_tenant(world):
+    for change in (
+        entry(),
+        entry("acme..qa"),
+        replace(entry(), action="tenant.delete", resource_name="acme"),
+    ):
+        async with world.automation.audit_log.record(change):
+            pass
+
+    for key in chain.from_iterable(stored_data.find_keys(world.objects, "acme")):
+        world.objects.delete(key)
+
+    assert (kept(world), len(list(world.objects.keys("runs/audit/")))) == ([("ann", "acme")], 2)

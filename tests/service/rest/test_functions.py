@@ -184,7 +184,14 @@ async def test_log_stream_resumes_from_last_event_id(client, pods):
     state, one, two, three, end = log_of(await client.get(LOGS))
 
     assert (state, end) == (("state", None, {"pods": 3, "message": "running"}), ("end", "end", {}))
-    assert one[2] == {"time": "2026-01-31T12:00:01+00:00", "pod": "pod-a", "revision": 1, "text": "one"}
+    assert one[2] == {
+        "time": "2026-01-31T12:00:01+00:00",
+        "pod": "pod-a",
+        "revision": 1,
+        "text": "one",
+        "level": "",
+        "message": "one",
+    }
     assert (two[1], bool(three[1])) == (None, True), "lines of one moment have one id, at their end"
     assert log_of(await client.get(LOGS, headers={"last-event-id": one[1]}))[1:] == [two, three, end]
     labels = {"method": "GET", "path": f"{TEMPLATE}/logs"}
