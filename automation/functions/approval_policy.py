@@ -220,8 +220,6 @@ def update_pending_approval(
     An event that is at least as new supersedes it. It is outdated while the function differs from the one in
     its plan.
     """
-    if (awaited := before.pending_approval) and decided != before and _has_taken_effect(awaited, decided):
-        decided = _record_plan_id(decided, awaited)
     pending, desired_at = decided.pending_approval, decided.desired_at
     if pending is None or decided == before:
         return decided
@@ -237,12 +235,11 @@ def update_pending_approval(
     return replace(decided, pending_approval=replace(pending, outdated=outdated))
 
 
-def _record_plan_id(state: FunctionState, applied: PendingApproval) -> FunctionState:
-    """Return the state in which an applied event names its plan, as a rejected one does."""
+def record_approved_plan(state: FunctionState, meta: EventMeta) -> FunctionState:
+    """Return the state in which an approved event names its plan, as a rejected one does."""
+    approved = state.find_handled(meta)
     handled = (
-        replace(event, fields={**event.fields, "plan_id": applied.plan_id})
-        if (event.source, event.id) == (applied.source, applied.id)
-        else event
+        replace(event, fields={**event.fields, "plan_id": meta.plan_id}) if event is approved else event
         for event in state.handled
     )
     return replace(state, handled=tuple(handled))

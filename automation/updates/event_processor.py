@@ -186,6 +186,8 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Coll
         state = approval_policy.update_pending_approval(
             before, approval_policy.with_approval(decision.state, approved), now
         )
+        if pending_approval and pending_approval.plan_id == meta.plan_id:
+            state = approval_policy.record_approved_plan(state, meta)
         state = _enqueue_lifecycle_events(before, state, event, now, deps.outbox)
         if pushed:
             finished_state, result = with_build_completed(state, request, pushed_at := deps.clock(), pushed)
@@ -323,7 +325,7 @@ def _enrich_request(
     config = _read_image_config(event, state, deps.images)
     if isinstance(event, BuildComplete):
         event = _with_image_command(event, state, config)
-    if meta.plan_id:  # the approved plan is no longer pending
+    if pending_approval and pending_approval.plan_id == meta.plan_id:  # It is no longer pending.
         state = replace(state, pending_approval=None)
     promoted = deps.policies.read_promotion(event) if isinstance(event, FunctionDeploy) else None
     queue = (

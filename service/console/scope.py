@@ -97,5 +97,6 @@ class Scope:
 
 def format_url(path: str, **parameters: str) -> str:
     """Return a URL with the parameters that are not empty."""
-    query = urllib.parse.urlencode({name: text for name, text in parameters.items() if text})
+    values = {name: text for name, text in parameters.items() if text}
+    query = urllib.parse.urlencode(values, safe="*", errors="replace")
     return f"{path}?{query}" if query else path

@@ -55,12 +55,12 @@ async def test_finds_failing_function_and_error(page):
 
 async def test_retries_failed_invocations(page, world):
     await page.goto(f"{page.home}/functions/{PRICES}")
-    await page.get_by_role("link", name="Retry all 3").press("Enter")
-    await page.get_by_role("heading", name="Retry 3 failed invocations").wait_for()
+    await page.get_by_role("link", name="Retry all").press("Enter")
+    await page.get_by_role("heading", name="Retry 3 failures").wait_for()
     await check_page(page)
-    await page.get_by_role("button", name="Retry 3 invocations").press("Enter")
+    await page.get_by_role("button", name="Retry 3 failures").press("Enter")
 
-    await page.get_by_role("status").get_by_text("3 invocations retried").wait_for()
+    await page.get_by_role("status").get_by_text("3 failures retried").wait_for()
     assert len(world.functions.called) == 3
     await check_page(page)
 

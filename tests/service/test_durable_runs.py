@@ -102,7 +102,7 @@ async def test_run_log_has_all_its_invocations(caller, refunds, run):
 
     assert re.findall("pod-a (.*)", log) == ["? first", ends("order-7"), "? second", ends("order-7")]
     page = await caller.get(f"/console/runs/{run}")
-    assert re.findall(r"\?</time><span>(\w+)", page.text) == ["first", "second"]
+    assert re.findall(r"\?</time><div>(\w+)", page.text) == ["first", "second"]
 
 
 async def test_run_page_shows_the_trace_id(caller):
@@ -222,7 +222,7 @@ async def test_function_page_paginates_runs(browser, caller, run, monkeypatch):
     second = await browser.get(html.unescape(re.search(r'href="([^"]+)" rel="next"', first.text)[1]))
 
     assert (run in first.text, bool(re.search(listed, page_text(first)))) == (False, True)
-    assert_shows(second, f'href="/console/runs/{run}"', "First page")
+    assert_shows(second, f'href="/console/runs/{run}?', "First page")
 
 
 async def test_console_callback_parses_json_and_records_user(browser, caller, kn):
@@ -252,8 +252,10 @@ async def test_failed_run_page_offers_retry_from_step(browser, caller, refunds, 
     )
 
     refunds.handler.bank = "paid"
-    retry_url = re.search(r'action="([^"]+/retry\?from=[^"]+)"><button class="go">', page.text)[1]
-    page = await browser.post(retry_url)
+    retry_url = re.search(
+        r'action="([^"]+/retry[^"]+from=[^"]+)"><input[^>]+><button class="go">', page.text
+    )[1]
+    page = await browser.post(html.unescape(retry_url))
 
     record = await wait_for_state(caller, page.url.path.rpartition("/")[2], "succeeded")
     assert (record["id"] == run, record["result"], record["history"][0]["by"]) == (False, True, "ann")

@@ -59,7 +59,7 @@ REQUESTS = {
     "POST /console/dead-letters/replay": {"data": {"letter": "{letter}", "count": "1"}},
 }
 """The queries and bodies with which routes reach shop's objects, if the path is not enough."""
-WITHOUT_OBJECTS = {"GET /whoami"}
+WITHOUT_OBJECTS = {"GET /console/result", "GET /whoami"}
 """Filtered routes that show none of shop's objects even to shop."""
 NEED_MORE_STATE = re.compile(r"/trial$|/sbom$|/secret-changes/")
 """Routes that return 404 even to shop, because it has no replay test, no scan and no rotation."""

@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+import pytest
+
 from automation.events.configuration_summary import describe_settings
 from automation.events.scan_policy import Exposure, Finding
 from automation.functions import texts, time_texts
@@ -214,10 +216,20 @@ def test_environment_lists_causes_first(seen, line, command):
     assert environment_conditions(EnvironmentObservations()) == ()
 
 
+@pytest.mark.parametrize(
+    ("new", "old", "groups"),
+    [("KeyError: 'bb'", "KeyError: 'a'", [4, 3]), ("E: no order 8", "E: no order 7f", [3])],
+)
+def test_error_on_the_same_line_belongs_to_the_revision_that_raised_it(new, old, groups):
+    assert [group.began_with for group in group_failures([run(1, new, revision=4), run(2, old)])] == groups
+
+
 def test_failures_are_grouped_by_location_and_type():
     others = run(3, "ValueError: 7", attempts=3, more=2), run(4, place=("b.py", 1)), run(5, state="succeeded")
-    first, second, third = group_failures([run(1, revision=4), run(2, "KeyError: 'country'"), *others])
-    assert [failure["id"] for failure in first.runs] == ["run-1", "run-2"]
+    first, second, third = group_failures(
+        [run(1, revision=4), run(2, "KeyError: 'country'"), run(6), *others]
+    )
+    assert [failure["id"] for failure in first.runs] == ["run-1", "run-2", "run-6"]
     assert (first.has("run-2"), first.has("run-3")) == (True, False)
     assert (first.message, first.place, first.began_with) == ("KeyError: 'vat'", "prices.py, line 14", 3)
     assert (second.count, third.place) == (3, "b.py, line 1")
