@@ -163,6 +163,7 @@ _ENVIRONMENT.filters.update(
     run_start=start_texts.describe_start,
     start_wait=start_texts.format_wait,
     slow_imports=start_texts.describe_imports,
+    run_location=failure_groups.location_of,
     run_error=failure_groups.message_of,
 )
 _ENVIRONMENT.tests.update(

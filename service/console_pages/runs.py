@@ -2,6 +2,7 @@
 
 import datetime
 import json
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any, Final
 
@@ -14,6 +15,7 @@ from automation.api_types.runs import LogLineJson, RunDetailsJson, RunJson
 from automation.dead_letters import display
 from automation.durable.run_steps import awaited_callback
 from automation.errors import PlatformError
+from automation.events.function_filter import FunctionFilter
 from automation.events.model import FunctionId
 from automation.functions.failure_groups import (
     FailureGroup,
@@ -40,7 +42,7 @@ from automation.runs.search import MAX_LISTED_FUNCTIONS, RunFilter
 from automation.runs.store import Query
 from service.clients.dead_letter_client import find_dead_letter
 from service.console.run_steps import Timeline, tree
-from service.console.scope import PARAMETER, Scope
+from service.console.scope import Scope
 from service.console_pages import dead_letters
 from service.console_pages.filters import parse_choice, parse_since
 from service.console_pages.function_heading import load_heading
@@ -48,6 +50,7 @@ from service.console_pages.function_log import MAX_SHOWN_LINES, LogLine, severit
 from service.console_pages.responses import Console, is_navigation, page_after, redirect_to, without_empty
 from service.console_pages.source_excerpts import failed_lines, step_lines
 from service.http.errors import NotFound
+from service.rest.event_status import describe_event
 from service.rest.parameters import function_from_path, validate_paged
 from service.rest.retries import retry_run
 from service.rest.runs import (
@@ -87,12 +90,16 @@ def endpoints(console: Console) -> list[Endpoint]:
     api, describe = console.run_api, console.live_status.describe
 
     async def list_runs(request: Request) -> Response:
-        scope, parameters = request.state.scope, without_empty(request.query_params)
+        parameters = without_empty(request.query_params)
         filters = {name: parameters[name] for name in _FILTERS if name in parameters}
         query, run_filter = _parse_query(request, parameters)
         page = await read_run_page(api, query, run_filter, request)
         context = await _load_list_context(console, request)
-        links = filters if request.path_params else {PARAMETER: scope.tenant_id, **filters}
+        event_id = "" if query.after else filters.get("text", "").strip()
+        functions = FunctionFilter(third_party_id=query.third_party_id, parser_id=query.parser_id)
+        event = await describe_event(api, request, functions, event_id) if event_id else None
+        # The text is probably no event's ID if only other fields contain it.
+        is_event = event and (event["functions"] or event["dead_letters"] or not (page.runs or page.after))
         return console.page(
             request,
             "runs",
@@ -100,10 +107,14 @@ def endpoints(console: Console) -> list[Endpoint]:
             max_functions=MAX_LISTED_FUNCTIONS,
             runs=await api.data_access(request).describe_runs(page.runs),
             wanted=filters,
+            notes=page.notes,
+            event=event if is_event else None,
+            letter_url=dead_letters.page_url,
+            to_log_lines=_to_log_lines,
             has_invocations=run_filter is not None,
             dropped=page.dropped_records,
-            first=query.after and page_after(request.url.path, links, ""),
-            following=page.after and page_after(request.url.path, links, page.after),
+            first=query.after and page_after(request.url.path, filters, ""),
+            following=page.after and page_after(request.url.path, filters, page.after),
         )
 
     async def show(request: Request) -> Response:
@@ -166,7 +177,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             "where": location_of(run),
             "same": next((group for group in groups if group.has(run["id"])), FailureGroup([run])),
             "lines": await failed_lines(console.code, description, run),
-            "log": list(map(_to_invocation_log_line, run["lines"])) or await _job_lines(api, record),
+            "log": _to_log_lines(run["lines"]) or await _job_lines(api, record),
         }
 
     async def _durable_values(
@@ -285,13 +296,16 @@ def _parse_input(text: str) -> Any:
         return text
 
 
-def _to_invocation_log_line(line: LogLineJson) -> LogLine:
-    return LogLine(
-        at=line["time"][11:19],
-        text=line["text"],
-        severity=severity_of(line["level"]),
-        is_uncertain=line.get("uncertain", False),
-    )
+def _to_log_lines(lines: Iterable[LogLineJson]) -> list[LogLine]:
+    return [
+        LogLine(
+            at=line["time"][11:19],
+            text=line["text"],
+            severity=severity_of(line["level"]),
+            is_uncertain=line.get("uncertain", False),
+        )
+        for line in lines
+    ]
 
 
 async def _job_lines(api: RunDependencies, run: Run) -> list[LogLine]:

@@ -58,7 +58,7 @@ async def world(tmp_path, program):
 def shape_of(address):
     """Return what an address has in common with those of similar pages."""
     url = urlsplit(address)
-    return VARYING.sub("", url.path), *sorted(parse_qs(url.query))
+    return re.sub(r"[0-9a-f]{8,}", "", url.path), *sorted(parse_qs(url.query))
 
 
 async def test_no_link_or_form_leaves_the_preview(browser, server, world, program):

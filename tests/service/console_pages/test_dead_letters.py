@@ -23,7 +23,7 @@ from tests.service.console_helpers import (
     submit_confirmation,
 )
 from tests.service.rest_harness import client_of
-from tests.service.shop_harness import PRICES, ShopHarness
+from tests.service.shop_harness import PRICES, WORKS, ShopHarness
 
 PATH = "/console/dead-letters"
 
@@ -222,3 +222,32 @@ async def test_page_lists_invocations_without_dlq_service(reader, make, nobody):
     assert_shows(await client_of(world).get(PATH), "did not respond", "order 1", status=503)
     assert "did not respond" in error_text(await client_of(world).get("/api/dlq"), 503)
     assert await client_of(world).status("/console") == 200
+
+
+async def test_search_tells_what_happened_to_an_event(client, world, program):
+    run = world.fail_call(PRICES, 2, 2, 2, kept=False)
+    for order in (2, 7):
+        store_invocation_dead_letter(program, order)
+
+    both, letter_only, unknown = [
+        await client.get("/console/runs", params={"text": text}) for text in (" e-2 ", "e-7", "e-404")
+    ]
+
+    assert_shows(both, "Event e-2", "KeyError: 'vat' in parser.py, line 8", run, "View the dead letter")
+    assert_shows(await follow(client, letter_only, "View the dead letter"), "Event ID e-7")
+    assert_shows(unknown, "it may still be waiting for delivery", 'every="0"')
+    assert_shows(found := await client.get(PATH, params={"text": "e-7"}), "1 event in the dead-letter queue")
+    assert "order 2" not in found.text
+
+
+async def test_retry_all_counts_dead_letters_without_a_recorded_run(client, world, program):
+    await world.roll_out(PRICES, WORKS, hours=1)
+    world.fail_call(PRICES, 0, 1, 2, kept=False, more=4)
+    for order in range(5):
+        store_invocation_dead_letter(program, order)
+
+    prompt = await follow(client, "/console/functions/shop/prices", "Retry all")
+
+    assert_shows(prompt, "5 in the dead-letter queue, and 0 failed runs", "and to no other function")
+    assert_shows(await submit_confirmation(client, prompt), "5 failures retried")
+    assert remaining_ids(program) == ["e-1", "e-2", "e-3"]
