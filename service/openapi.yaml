@@ -343,7 +343,7 @@ paths:
       description: |
         The body selects dead letters with the same fields as the list: `{"count": 10, "filter": "category=transient", "maxAge": "24h"}`. With
         `force`, they are replayed even if the target queue has a backlog or no consumer. Replaying an event that changes a function requires the
-        `deploy` permission.
+        `deploy` permission. `ids` limits the replay to a list of dead letters.
 
         `failures` lists the dead letters that stay in the queue: no queue is bound to their type, their body is not an event, or the token may not
         send them. `stopped` gives the reason why the rest were not replayed. To run the scheduled replay now, use `kubectl port-forward` to send

@@ -143,6 +143,8 @@ class JobRuns:
         state, message = self._find_state(run.function), self._store.event(run.id)
         if message is None or state.jobs is None:
             raise FunctionNotReady(f"Jobs are no longer enabled for {run.function}: add `jobs` to its spec")
+        if (current := self._store.find(run.id)) and current.ended_at > run.ended_at:
+            return False  # It was read before another retry, which may have ended already.
         self._quotas.require_job(run.function, usage_of(state.jobs))
         number = run.attempts + 1
         while not self._create_job(state, message, state.jobs, number=number, by=by, is_retry=True):

@@ -83,11 +83,11 @@ def endpoints(service: RunDependencies) -> list[Endpoint]:
 
 
 async def retry_run(
-    service: RunDependencies, request: Request, run: Run, context: RequestContext | None = None
+    service: RunDependencies, request: Request, run: Run, *, is_one_of_all: bool = False
 ) -> dict[str, Any]:
     """Resend a run's event to the current revision, and return the result. Raises PlatformError.
 
-    A request that retries several runs passes a context for each. Its durable runs resume where they failed.
+    With `is_one_of_all`, nobody has chosen a step, so a durable run resumes where it failed.
     """
     again, by = request.query_params.get("again") == "true", request.state.holder.name
     if obstacle := retry_obstacle(run.as_details_json(), again=again):
@@ -97,13 +97,15 @@ async def retry_run(
     message = await service.runs.event(run.id) if run.kind == CALL else b""
     if message is None:
         await dead_letter_client.replay(service.letters, request, run)  # A replay has its own audit event.
-        await service.runs.add(entry)
+        if await service.runs.find_all([entry.run_id]):  # No index would lead to an entry without its run.
+            await service.runs.add(entry)
         return _accepted(run.id, "the event was resent")
     async with service.audit("retry", run, by):
         if run.kind == CALL:
-            return await _invoke(service, run, entry, message, context or request.state.context)
+            context = replace(request.state.context, log={}) if is_one_of_all else request.state.context
+            return await _invoke(service, run, entry, message, context)
         if run.kind == DURABLE:
-            step = None if context else request.query_params.get("from", "")
+            step = None if is_one_of_all else request.query_params.get("from", "")
             retry_id = await conflict_if_rejected(
                 service.durable_runs.retry_run(run.id, step, by, again=again)
             )
@@ -308,7 +310,7 @@ class _FunctionRetry:
         )
 
     async def _retry(self, run: Run) -> None:
-        reply = await retry_run(self.service, self.request, run, replace(self.request.state.context, log={}))
+        reply = await retry_run(self.service, self.request, run, is_one_of_all=True)
         self.report["runs"] += 1
         if reply["status"] == "failed":
             error = reply["result"].get("error")

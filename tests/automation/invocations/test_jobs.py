@@ -254,6 +254,16 @@ def test_retry_uses_current_limits(world):
         world.runs.retry(world.run, "ada")
 
 
+def test_run_that_was_read_before_a_finished_retry_is_not_retried(world):
+    world.run_until(**PERMANENT_FAILURE)
+    failed = world.run
+    world.clock.forward(seconds=60)
+    assert world.runs.retry(failed, "ada")
+    assert world.runs.cancel(world.run, "ada")
+
+    assert not world.runs.retry(failed, "ben")
+
+
 def test_event_limits_are_capped_by_environment(idle):
     idle.start(timeoutSeconds=60, resources={"memory": "16Gi"}, gpu=2)
     function, _ = idle.containers(FIRST)
