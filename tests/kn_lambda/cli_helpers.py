@@ -118,6 +118,8 @@ class Clock:
     def monotonic(self):
         return self.now
 
+    time = monotonic
+
     def sleep(self, seconds):
         self.now += seconds
         for at in [at for at in self.events if at <= self.now]:

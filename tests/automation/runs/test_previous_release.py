@@ -1,14 +1,17 @@
 """This release reads what earlier ones have stored, and shares a bucket with the previous one."""
 
+import datetime
 import pickle
 import subprocess
 import sys
+from dataclasses import replace
 
 import pytest
 
 from automation.background.index_repair import IndexRepair
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.invocation_history import MAX_RECENT
+from automation.runs.record import FAILURE_RESPONSE, RESENT
 from automation.runs.store import Query
 from tests.automation.factories import FUNCTION, running
 from tests.releases import PREVIOUS, extract_release
@@ -101,3 +104,15 @@ def test_previous_release_reads_what_this_one_stores(old, storage):
     assert old("history.find(*items, with_data=False).entry.event.id", new.id_for(FUNCTION)) == "new"
     assert old("[line.text for line in logs.lines(FUNCTION, 0, 0)]") == ["new"]
     assert old("DroppedRecords(objects, runs.budget).count(Query(), now)") == 2
+
+
+@only_previous
+def test_previous_release_reads_retried_runs(old, storage):
+    runs, failure = storage.open_runs(), storage.failure("call")
+    ended = replace(storage.failure("durable"), kind=FAILURE_RESPONSE, is_durable=True)
+    later = failure.at + datetime.timedelta(seconds=1)
+    runs.add([failure, ended, replace(ended, kind=RESENT, at=later, is_durable=False, retried_as="f00")])
+    assert runs.claim_retry(runs.find(failure.run_id), replace(failure, kind=RESENT, at=later))
+
+    assert old("[runs.find(run).state for run in items]", failure.run_id, ended.run_id) == [RESENT, "failed"]
+    assert runs.find(ended.run_id).state == RESENT
