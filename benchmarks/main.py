@@ -131,6 +131,8 @@ async def with_platform(
     work: Callable[[Bench], Awaitable[Measured]],
     settings: Mapping[str, str] = UNLIMITED,
     ports: Ports = Ports(),  # noqa: B008 - frozen
+    *,
+    dead_letter_api: bool = False,
 ) -> dict[str, Any]:
     """Run `work` against a new platform, and always stop the platform afterwards."""
     with tempfile.TemporaryDirectory() as folder:
@@ -140,6 +142,7 @@ async def with_platform(
             platform_arguments=arguments,
             service_environment=settings,
             ports=ports,
+            dead_letter_api=dead_letter_api,
         )
         try:
             addresses = await session.start()
