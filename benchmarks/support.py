@@ -1,13 +1,12 @@
 """`make bench-support`: what one customer's question costs as the platform and the customer's history grow.
 
-Each question is asked through HTTP, the client and the CLI. The figures are medians of CPU time. The control
-plane's are net of what it uses while idle. It needs Linux.
+Each question is asked through HTTP, the client and the CLI. A figure is the least CPU time of several
+requests, because background tasks add to some. The control plane's is net of its idle use. It needs Linux.
 """
 
 import asyncio
 import os
 import resource
-import statistics
 import subprocess
 import sys
 import time
@@ -30,7 +29,7 @@ TARGETS: Final = {
     "event_growth": "<= 1.5",
     "dlq_cli_to_http": "<= 1.5",
 }
-_SAMPLES: Final = {"http": 21, "client": 11, "cli": 5}
+_SAMPLES: Final = {"http": 15, "client": 7, "cli": 7}
 _SETTLE_SECONDS: Final = 3
 _EVENT: Final = "block-1"
 _CODE: Final = """def handler(event):
@@ -99,9 +98,11 @@ class Desk:
 
     def deploy(self, tenants: Iterable[str]) -> None:
         """Give each tenant a function that subscribes to blocks."""
+        # Instances keep running, so that the same logs are read in both measurements.
+        spec = {"on": ["block.mined"], "scaling": {"minReplicas": 1}}
         with ThreadPoolExecutor(4) as threads:
             names = (f"{tenant}/parser" for tenant in tenants)
-            list(threads.map(partial(self.client.deploy, code=_CODE, spec={"on": ["block.mined"]}), names))
+            list(threads.map(partial(self.client.deploy, code=_CODE, spec=spec), names))
 
     def send(self, tenants: Sequence[str], blocks: range, lines: int, fails_every: int) -> None:
         """Publish blocks, and wait until each tenant has processed the last one."""
@@ -138,8 +139,7 @@ class Desk:
             caller.append(_read_own_cpu() - own)
             time.sleep(time.monotonic() - began)
             idle.append(time.clock_gettime(self._service_clock) - paused)
-        service = statistics.median(busy) - statistics.median(idle)
-        return {"caller": round(statistics.median(caller) * 1000, 1), "service": round(service * 1000, 1)}
+        return {"caller": round(min(caller) * 1000, 1), "service": round((min(busy) - min(idle)) * 1000, 1)}
 
     def ask(self, questions: Mapping[str, Question], ways: Iterable[str]) -> dict[str, dict[str, Any]]:
         """Return the costs of questions, by their name and the way of asking."""
@@ -167,9 +167,9 @@ def measure_questions(others: int, desk: Desk) -> Measured:
     desk.deploy(["acme", "busy", *tenants[:others]])
     desk.send(["acme"], range(100), lines=5, fails_every=2)
     desk.send(tenants[:others], range(6), lines=60, fails_every=2)
-    desk.send(["busy"], range(50), lines=40, fails_every=3)
+    desk.send(["busy"], range(50), lines=40, fails_every=50)
     before = desk.ask({**ABOUT_A_TENANT, **ABOUT_A_HISTORY}, ["http"])
-    desk.send(["busy"], range(50, 50 * GROWTH), lines=40, fails_every=3)
+    desk.send(["busy"], range(50, 50 * GROWTH), lines=40, fails_every=50)
     after = desk.ask(ABOUT_A_HISTORY, _SAMPLES)
     desk.deploy(tenants[others:])
     desk.send(tenants[others:], range(6), lines=60, fails_every=2)

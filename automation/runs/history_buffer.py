@@ -110,15 +110,24 @@ class HistoryBuffer:
         with self._lock:
             self._buffer_of(function).dropped += count
 
-    def invocations(self, state: FunctionState) -> list[InvocationRecord]:
-        """Return a function's buffered invocations."""
+    def invocations(self, state: FunctionState, at_least: int = 0) -> list[InvocationRecord]:
+        """Return a function's buffered invocations. With `at_least`, the older ones may be omitted."""
         with self._lock:
-            copies = [
-                BufferedHistory(buffer.summaries.copy(), buffer.samples.copy())
-                for buffers in (self._storing, self._waiting)
-                if (buffer := buffers.get(state.function))
-            ]
-        return [invocation for buffer in copies for invocation in buffer.invocations(state)]
+            buffers = [*filter(None, (self._storing.get(state.function), self._waiting.get(state.function)))]
+            summaries = deque(line for buffer in buffers for line in buffer.summaries)
+            samples = deque(line for buffer in buffers for line in buffer.samples)
+        arrivals = [origin.received_at for origin, _ in summaries]
+        if 0 < 2 * at_least < len(arrivals):
+            # An invocation ends before its record arrives, so the batches up to a time have no later one.
+            since = max((at for at in arrivals if at < arrivals[-2 * at_least]), default=arrivals[0])
+            late = BufferedHistory(
+                deque(line for line in summaries if line[0].received_at > since),
+                deque(line for line in samples if line[0].received_at > since),
+            )
+            newest = [item for item in late.invocations(state) if item.at > milliseconds(since)]
+            if len(newest) >= at_least:
+                return newest
+        return list(BufferedHistory(summaries, samples).invocations(state))
 
     def due(self, limit: int) -> list[FunctionId]:
         """Return up to `limit` functions whose history should be stored, or all if memory is scarce."""

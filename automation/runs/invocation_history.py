@@ -73,7 +73,7 @@ class InvocationHistory:
         objects: ObjectStore,
         logs: PodLogs,
         state: Callable[[FunctionId], FunctionState],
-        buffered: Callable[[FunctionState], Iterable[InvocationRecord]],
+        buffered: Callable[[FunctionState, int], Iterable[InvocationRecord]],
         settings: AutomationSettings,
         now: Callable[[], datetime.datetime],
         system: System = REAL,
@@ -119,10 +119,16 @@ class InvocationHistory:
             self._store(_key(function), state, overflow)
             self._objects.update(_recent_key(function), remove_moved)
 
-    def list_invocations(self, function: FunctionId) -> list[InvocationRecord]:
-        """Return a function's invocations, newest first."""
-        state = self._get_state(function)
-        return self._merge(state, self._read_recorded(state))
+    def list_invocations(self, function: FunctionId, at_least: int = 0) -> list[InvocationRecord]:
+        """Return a function's invocations, newest first. With `at_least`, older ones may be omitted."""
+        state, limit = self._get_state(function), 2 * at_least
+        # Records are read in the order in which they move, so that none is missed.
+        buffered = list(self._buffered(state, limit))
+        recent = loads(self._objects.get(_recent_key(function)), limit)
+        parts = loads(self._objects.get(_key(function)), limit), recent, buffered
+        cut_at = max((min(item.at for item in part) for part in parts if 0 < limit <= len(part)), default=0)
+        newest = [item for item in self._merge(state, chain(*parts)) if item.at > cut_at]
+        return self.list_invocations(function) if cut_at and len(newest) < at_least else newest
 
     def list_replayable(self, function: FunctionId) -> list[InvocationRecord]:
         """Return the invocations that include their event, newest first."""
@@ -201,10 +207,10 @@ class InvocationHistory:
             invocations, history_settings_of(state.deployment, self._settings), self._now(), retention
         )
 
-    def list_safely(self, function: FunctionId) -> list[InvocationRecord]:
+    def list_safely(self, function: FunctionId, at_least: int = 0) -> list[InvocationRecord]:
         """Return a function's invocations for a shared list. Empty if its data cannot be read."""
         try:
-            return self.list_invocations(function)
+            return self.list_invocations(function, at_least)
         except PlatformError:
             raise
         except Exception:
@@ -212,12 +218,6 @@ class InvocationHistory:
                 "failed to list the invocations of a function", extra={"kl_function": str(function)}
             )
             return []
-
-    def _read_recorded(self, state: FunctionState) -> list[InvocationRecord]:
-        # Records are read in the order in which they move, so that none is missed.
-        buffered = list(self._buffered(state))
-        recent = loads(self._objects.get(_recent_key(state.function)))
-        return [*loads(self._objects.get(_key(state.function))), *recent, *buffered]
 
     def read_as_runs(
         self, functions: Sequence[FunctionId], correlation_id: str, *, with_data: bool

@@ -184,9 +184,10 @@ def dumps(invocations: Sequence[InvocationRecord]) -> bytes:
         selected = _with_reserved(invocations[:count], invocations)
 
 
-def loads(compressed: bytes | None) -> list[InvocationRecord]:
-    """Return stored invocations. Fields from later versions are ignored."""
+def loads(compressed: bytes | None, limit: int = 0) -> list[InvocationRecord]:
+    """Return the stored invocations, or the newest ones. Fields from later versions are ignored."""
     documents = json.loads(gzip.decompress(compressed)) if compressed else []
+    documents = documents[: limit or None]
     known_fields = (
         {name: value for name, value in document.items() if name in InvocationRecord.__dataclass_fields__}
         for document in documents

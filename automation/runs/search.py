@@ -49,6 +49,11 @@ class RunFilter:
     """The states to include. Empty for all."""
     since: datetime.datetime | None = None
 
+    @property
+    def takes_newest(self) -> bool:
+        """Whether a page is simply the next runs by time."""
+        return not (self.text or self.event_id or self.states or self.slowest)
+
     def matches(self, run: Run) -> bool:
         """Whether a run meets all conditions."""
         if (self.states and run.state not in self.states) or (self.since and run.listed_at < self.since):
@@ -83,16 +88,23 @@ class RunSearch:
 
         `undelivered` are the runs of the dead letters that contain the text.
         """
-        stored, stored_after = self._read_stored(query, wanted)
+        key_of = partial(record.sort_key, of_one=query.is_single_function)
+        if wanted.takes_newest:  # Stored runs are expensive, and none beyond a full page is needed.
+            invocations = self._read_invocations(query, wanted, ())
+            beyond = sorted(map(key_of, invocations.runs))[query.limit :]
+            stored_page = self._store.page(query, until=beyond[0] + _MAX_KEY_CHARACTER if beyond else "")
+            stored, stored_after = {run.id: run for run in stored_page.runs}, stored_page.after
+        else:
+            stored, stored_after = self._read_stored(query, wanted)
+            invocations = self._read_invocations(query, wanted, {*stored, *(run.id for run in undelivered)})
         runs = {**{run.id: run for run in undelivered}, **stored}
-        invocations = self._read_invocations(query, wanted, runs.keys())
         with_text = {run.id for run in undelivered}
         for other in (*undelivered, *invocations.runs):
             key = other.entry.run_id
             runs[key] = runs[key].completed_by(other) if key in runs else other
         without_text = replace(wanted, text="")
         by_key = {
-            record.sort_key(run, of_one=query.is_single_function): run
+            key_of(run): run
             for key, run in runs.items()
             if (without_text if key in with_text else wanted).matches(run)
         }
@@ -118,11 +130,10 @@ class RunSearch:
     def _read_stored(self, query: Query, wanted: RunFilter) -> tuple[dict[str, Run], str]:
         """Return stored runs by ID, and the cursor after them. A search goes on until it fills a page."""
         is_search = bool(wanted.text or wanted.event_id)
-        limit = MAX_LIMIT if is_search or wanted.slowest or wanted.states else query.limit
         deadline = self._system.monotonic() + MAX_SEARCH_SECONDS
         runs, after, count = dict[str, Run](), query.after, 0
-        for _ in range(MAX_SEARCHED_RUNS // limit if is_search else 1):
-            page = self._store.page(replace(query, limit=limit, after=after))
+        for _ in range(MAX_SEARCHED_RUNS // MAX_LIMIT if is_search else 1):
+            page = self._store.page(replace(query, limit=MAX_LIMIT, after=after))
             with self._system.executor(_READERS, "run-inputs") as threads:
                 complete = partial(self._add_matching_input, wanted)
                 read = list(
@@ -149,7 +160,7 @@ class RunSearch:
 
         def read(function: FunctionId) -> list[Run]:
             of_known, matching, last_at = list[Run](), list[Run](), 0
-            for invocation in self._history.list_safely(function):
+            for invocation in self._history.list_safely(function, at_least):
                 event = invocation.event
                 if query.correlation_id not in ("", invocation.correlation_id):
                     continue
@@ -166,6 +177,7 @@ class RunSearch:
             return of_known + matching
 
         is_search = bool(wanted.text or wanted.event_id or query.correlation_id)
+        at_least = query.limit + 1 if wanted.takes_newest and not (is_search or query.after) else 0
         limit = MAX_SEARCHED_FUNCTIONS if is_search else MAX_LISTED_FUNCTIONS
         functions, has_others = self._history.list_recently_invoked(query, limit)
         with self._system.executor(_READERS, "calls") as threads:

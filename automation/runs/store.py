@@ -140,8 +140,8 @@ class RunStore:
             self._repair_runs([run])
         return run
 
-    def page(self, query: Query, *, uses_summary: bool = False) -> Page:
-        """Return the runs of a query.
+    def page(self, query: Query, *, uses_summary: bool = False, until: str = "") -> Page:
+        """Return the runs of a query. With the cursor `until`, the page ends there at the latest.
 
         `uses_summary` saves three requests for each failed run of one function, but omits its log lines.
         """
@@ -151,7 +151,8 @@ class RunStore:
         known = {(run.id, milliseconds(run.listed_at)): run for run in summarized if run.kind == record.CALL}
         prefix, scan = _list_prefix(query), self._scan(query)
         index_entries = _latest_entries((prefix + name for name in scan), query)
-        page_entries = list(islice(index_entries, query.limit))
+        listed = list(islice(index_entries, query.limit))
+        page_entries = [item for item in listed if not until or item.key < prefix + until]
         pairs = zip(
             page_entries,
             self._threads.map(
@@ -167,6 +168,8 @@ class RunStore:
         )
         if uses_summary:
             self._repair_runs([run for run in runs if run.kind == record.CALL and run not in summarized])
+        if len(page_entries) < len(listed):
+            return Page(runs=runs, after=until)
         has_more = next(index_entries, None) is not None
         return Page(
             runs=runs, after=page_entries[-1].key.removeprefix(prefix) if has_more else scan.cut_after

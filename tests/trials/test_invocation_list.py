@@ -10,6 +10,8 @@ from automation.events.configuration import Configuration
 from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.logs.sources import PodReader
 from automation.runs import invocation_records, retention
+from automation.runs.batches import Origin
+from automation.runs.history_buffer import HistoryBuffer
 from automation.runs.invocation_records import InvocationRecord
 from automation.runs.record import FAILED, Entry, TriggeringEvent, milliseconds
 from automation.runs.search import RunFilter, RunSearch
@@ -151,3 +153,31 @@ def test_samples_of_old_images_are_not_log_lines(world):
     reader = PodReader(world.pods, "pod", 1, 0)
     lines, _ = reader.read(0, tail=2)
     assert [line.text for line in lines] == ["two", "three", "50 %"]
+
+
+async def test_pages_of_a_long_history_read_only_their_own_stored_runs(world, monkeypatch):
+    world.parts.invocation_history.append(world.recorded, [make_invocation(world, n) for n in range(10, 90)])
+    query, read, find = Query(**vars(world.function), limit=7), [], world.parts.runs.find
+    monkeypatch.setattr(world.parts.runs, "find", lambda run: read.append(run) or find(run))
+
+    assert list_order_numbers(world, query) == list(range(90))[::-1]
+    assert len(read) <= 2
+
+
+@cases(1, 7, 200)
+def test_buffer_returns_its_newest_invocations_whatever_their_order_of_arrival(batch_size, world):
+    buffer, pod = HistoryBuffer(), {"metadata": {"name": "pod", "labels": {}}}
+    now, numbers = world.clock(), list(range(200))
+    numbers[150], numbers[199] = numbers[199], numbers[150]
+    for start in range(0, 200, batch_size):
+        batch = numbers[start : start + batch_size]
+        received_at = now + datetime.timedelta(seconds=max(numbers[: start + batch_size]))
+        records = [{"at": milliseconds(now) + n * 1000, "ms": 1, "event": {"id": n + 1}} for n in batch]
+        buffer.add(
+            Origin(world.function, pod, received_at, False), [json.dumps(r).encode() for r in records], []
+        )
+
+    ids = sorted(int(item.event.id) for item in buffer.invocations(world.recorded, 10))
+
+    assert (ids, len(ids) >= 10) == (list(range(201 - len(ids), 201)), True)
+    assert len(ids) < 100 or batch_size == 200

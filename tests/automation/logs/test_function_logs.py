@@ -357,3 +357,18 @@ async def test_search_that_runs_out_of_time_continues_on_the_next_page(pods, kep
     pages = await read_all_pages(logs, functions=FunctionFilter(**vars(ORDERS)), correlation_id="order-42")
 
     assert ([text for page in pages for text in page], len(pages) > 1) == (texts, True)
+
+
+def test_tail_limits_stored_and_live_lines_of_all_pods_together(pods, kept):
+    kept.put(ORDERS, [line(HOUR - number, f"stored {number}", "pod-gone") for number in range(3)])
+    for number in range(4):
+        pods.write(
+            f"pod-{number % 2}", time.time() - START_EPOCH - 9 + number, f"live {number}", function=ORDERS
+        )
+
+    def read_tail(count):
+        batch = queries.FunctionLog(pods, ORDERS, raise_unavailable, queries.Query(tail=count), kept).poll()
+        return [each.text for each in batch.lines]
+
+    assert read_tail(3) == ["live 1", "live 2", "live 3"]
+    assert read_tail(5) == ["stored 2", "live 0", "live 1", "live 2", "live 3"]

@@ -78,7 +78,9 @@ class Storage(System):
         )
 
     def open_history(self):
-        return InvocationHistory(self.objects, Pods(), lambda _: self.state, lambda _: (), SETTINGS, self.now)
+        return InvocationHistory(
+            self.objects, Pods(), lambda _: self.state, lambda *_: (), SETTINGS, self.now
+        )
 
     def failure(self, event, function=FUNCTION, **fields):
         values = {"kind": FAILED, "pod": "pod", "revision": 1, "correlation_id": str(event), **fields}

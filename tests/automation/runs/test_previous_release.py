@@ -31,7 +31,7 @@ objects, pods = MemoryObjects(), Mock(pods=lambda _: [])
 settings = AutomationSettings(backend_url="file:///state", registry="registry.test", monitor_image="monitor")
 runs, logs = RunStore(objects, lambda: now), BucketLogStore(objects)
 stores = [runs] if "runs" in InvocationHistory.__init__.__annotations__ else []
-history = InvocationHistory(objects, pods, *stores, lambda _: running(), lambda _: (), settings, lambda: now)
+history = InvocationHistory(objects, pods, *stores, lambda _: running(), lambda *_: (), settings, lambda: now)
 while sys.stdin.buffer.peek():
     objects.objects, now, expression, items = pickle.load(sys.stdin.buffer)
     pickle.dump((eval(expression), objects.objects), sys.stdout.buffer)
