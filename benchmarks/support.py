@@ -9,10 +9,12 @@ import os
 import resource
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 import urllib3
@@ -28,6 +30,8 @@ TARGETS: Final = {
     "log_search_growth": "<= 1.5",
     "event_growth": "<= 1.5",
     "dlq_cli_to_http": "<= 1.5",
+    "deploy_cli_to_client": "<= 2",
+    "invoke_client_to_http": "<= 2",
 }
 _SAMPLES: Final = {"http": 15, "client": 7, "cli": 7}
 _SETTLE_SECONDS: Final = 3
@@ -123,6 +127,12 @@ class Desk:
         assert response.status == 200, response.data
         return response.data.decode()
 
+    def post(self, path: str, value: object) -> Any:
+        """Send a value as JSON, and return the parsed body of a successful response."""
+        response = self._http.request("POST", self._url + path, json=value)
+        assert response.status == 200, response.data
+        return response.json()
+
     def run_cli(self, *words: str) -> str:
         """Return the output of a successful command."""
         variables = {**os.environ, "KN_LAMBDA_SERVER": self._url, "KN_LAMBDA_TOKEN": self._token}
@@ -188,10 +198,42 @@ def measure_questions(others: int, desk: Desk) -> Measured:
     return results
 
 
+def measure_large_inputs(desk: Desk) -> Measured:
+    """Deploy 3,000 unchanged files with the client and the CLI, and invoke a function with 1 MB."""
+    with tempfile.TemporaryDirectory() as root:
+        folder = Path(root, "projects", "large")
+        for number in range(3000):
+            (path := folder / f"package{number // 100}" / f"module{number}.py").parent.mkdir(
+                parents=True, exist_ok=True
+            )
+            functions = (f"def scale{index}(x):\n    return x * {number}\n" for index in range(12))
+            path.write_text("import json\nimport requests\n" + "".join(functions))
+        (folder / "handler.py").write_text("def handler(event):\n    return event\n")
+        desk.client.deploy("large/echo", folder)
+        deploy = {
+            "client": desk.measure(partial(desk.client.deploy, "large/echo", folder), 3),
+            "cli": desk.measure(partial(desk.run_cli, "deploy", str(folder), "--name", "large/echo"), 3),
+        }
+    payload = [{"id": number, "name": "x" * 20, "amount": number * 1.5} for number in range(17_000)]
+    invoke = {
+        "http": desk.measure(partial(desk.post, "/functions/large/echo", payload), 7),
+        "client": desk.measure(partial(desk.client.invoke, "large/echo", payload), 7),
+    }
+    return {
+        "deploy_caller_ms": {way: cost["caller"] for way, cost in deploy.items()},
+        "deploy_cli_to_client": round(deploy["cli"]["caller"] / deploy["client"]["caller"], 2),
+        "invoke_caller_ms": {way: cost["caller"] for way, cost in invoke.items()},
+        "invoke_client_to_http": round(invoke["client"]["caller"] / invoke["http"]["caller"], 2),
+    }
+
+
 async def measure_support(others: int, bench: Bench) -> Measured:
     """Run the blocking measurements beside the event loop that supervises the platform."""
     await bench.session.wait_for_dead_letter_api()
-    return await asyncio.to_thread(measure_questions, others, Desk(bench))
+    desk = Desk(bench)
+    large_inputs = await asyncio.to_thread(measure_large_inputs, desk)
+    await asyncio.to_thread(desk.client.delete, "large/echo")
+    return await asyncio.to_thread(measure_questions, others, desk) | large_inputs
 
 
 if __name__ == "__main__":
