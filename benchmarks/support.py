@@ -2,6 +2,7 @@
 
 Each question is asked through HTTP, the client and the CLI. A figure is the least CPU time of several
 requests, because background tasks add to some. The control plane's is net of its idle use. It needs Linux.
+A deployment of 3,000 files and an invocation with 1 MB compare those ways for large inputs.
 """
 
 import asyncio

@@ -1,5 +1,6 @@
 """Reads indexes in a bucket so that one tenant's keys cannot push another tenant's out of a list."""
 
+import datetime
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import groupby, islice, takewhile
@@ -9,6 +10,8 @@ from components import stages
 
 MAX_SCANNED: Final = 5000
 """Maximum number of keys that one list or count reads from an index."""
+MAX_TIMESTAMP_MS: Final = 10**13
+"""Origin of reverse timestamps, in milliseconds since the Unix epoch (the year 2286)."""
 
 
 class Bucket(Protocol):
@@ -98,6 +101,11 @@ class TimeIndex:
             folder, names = self.tenant_folder(tenant), list(group)
             existing = set(takewhile(names[-1].__ge__, read_names(objects, folder)))
             yield from (folder + name for name in names if name not in existing)
+
+
+def reverse_timestamp(timestamp: datetime.datetime) -> str:
+    """Return a time in the format of index keys, which sorts newest first."""
+    return f"{max(0, MAX_TIMESTAMP_MS - int(timestamp.timestamp() * 1000)):014d}"
 
 
 def read_names(objects: Bucket, folder: str, after: str = "") -> Iterator[str]:

@@ -16,9 +16,8 @@ from dataclasses import dataclass
 from itertools import islice, takewhile
 from typing import Any, Final
 
-from automation.concurrency.listings import Scan, TimeIndex
+from automation.concurrency.listings import Scan, TimeIndex, reverse_timestamp
 from automation.ports import ObjectStore
-from automation.runs.record import reverse_timestamp
 from components import stages
 from kn_common.system import System
 

@@ -23,7 +23,7 @@ from typing import Any, Final
 
 from automation.api_types.rollouts import ReplayedInvocationJson
 from automation.api_types.runs import ColdStartsJson
-from automation.concurrency.listings import Scan, TenantKeys, TimeIndex
+from automation.concurrency.listings import Scan, TenantKeys, TimeIndex, reverse_timestamp
 from automation.errors import PlatformError
 from automation.events.model import Event, FunctionId
 from automation.functions.program import history_settings_of
@@ -31,7 +31,6 @@ from automation.functions.replay_verdicts import summarize
 from automation.functions.state import FunctionState
 from automation.logs.sources import PodLogs
 from automation.ports import ObjectStore
-from automation.runs import record
 from automation.runs.invocation_records import (
     InvocationRecord,
     dumps,
@@ -97,7 +96,7 @@ class InvocationHistory:
                 return None
             # The index comes first, because a retry would not notice that it is missing.
             if recent and not (stored and _hour_of(function, stored[0]) == _hour_of(function, recent[0])):
-                for key in _RECENTLY_INVOKED.keys_for(f"{record.reverse_timestamp(self._now())}/{function}"):
+                for key in _RECENTLY_INVOKED.keys_for(f"{reverse_timestamp(self._now())}/{function}"):
                     self._objects.put(key, b"", "application/json")
             samples = sum(item.sample is not None for item in recent)
             has_room = len(recent) <= MAX_RECENT and samples < _SAMPLES_PER_MOVE

@@ -26,7 +26,7 @@ from functools import cached_property
 from typing import Any, Final, NamedTuple, Self
 
 from automation.api_types.runs import LogLineJson, RunDetailsJson, RunEventJson, RunExtrasJson, RunJson
-from automation.concurrency.listings import Bucket, TenantKeys, TimeIndex
+from automation.concurrency.listings import MAX_TIMESTAMP_MS, Bucket, TenantKeys, TimeIndex, reverse_timestamp
 from automation.events import model, untrusted_json
 from automation.events.model import FunctionId
 from automation.logs import lines
@@ -93,9 +93,6 @@ _NOT_FAILED: Final = -1
 _RERUN: Final = "#kn-rerun-"
 _PREVIEW_CHARACTERS: Final = 120
 _MAX_ATTRIBUTE_CHARACTERS: Final = 16 * 1024
-
-_MAX_TIMESTAMP_MS: Final = 10**13
-"""Origin of reverse timestamps, in milliseconds since the Unix epoch (the year 2286)."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -271,7 +268,7 @@ class IndexEntry(NamedTuple):
         else:
             reverse_time, tenant, function_name, run, calls = key.split("/")[-5:]
         return cls(
-            _MAX_TIMESTAMP_MS - int(reverse_time), FunctionId(tenant, function_name), run, int(calls), key
+            MAX_TIMESTAMP_MS - int(reverse_time), FunctionId(tenant, function_name), run, int(calls), key
         )
 
 
@@ -454,11 +451,6 @@ def rerun_source(source: str, key: str) -> str:
     The event keeps its ID, because the sender finds callbacks, runs and log lines by it.
     """
     return f"{source.partition(_RERUN)[0]}{_RERUN}{key}"
-
-
-def reverse_timestamp(timestamp: datetime.datetime) -> str:
-    """Return a time in the format of index keys, which sorts newest first."""
-    return f"{max(0, _MAX_TIMESTAMP_MS - milliseconds(timestamp)):014d}"
 
 
 def sort_key(run: Run, *, of_one: bool) -> str:

@@ -8,6 +8,7 @@ from functools import partial
 from itertools import chain
 from typing import Final
 
+from automation.concurrency.listings import reverse_timestamp
 from automation.events.model import FunctionId
 from automation.events.text_search import contains_text
 from automation.runs import record
@@ -114,7 +115,7 @@ class RunSearch:
         # Entries after the last run that was read belong to the next page.
         keys = sorted(key for key in by_key if query.after < key < (stored_after or _MAX_KEY_CHARACTER))
         after = keys[query.limit - 1] + _MAX_KEY_CHARACTER if len(keys) > query.limit else stored_after
-        if wanted.since and after > record.reverse_timestamp(wanted.since) + _MAX_KEY_CHARACTER:
+        if wanted.since and after > reverse_timestamp(wanted.since) + _MAX_KEY_CHARACTER:
             after = ""  # All further runs are older.
         page = [by_key[key] for key in keys[: query.limit]]
         if query.after or stored_after:  # The stored run of a failure may be on another page.

@@ -12,7 +12,7 @@ from tests.kn_lambda.cli_helpers import containing, json_response, page, parse_c
 READ_ONLY = {
     *("plan", "replay-test", "logs", "ls", "describe", "history", "events", "why", "console", "doctor"),
     *("build ls", "build logs", "runs ls", "runs show", "runs logs", "runs check", "secret ls", "token ls"),
-    *("stage ls", "releases"),
+    *("stage ls", "releases", "audit"),
     *("dlq ls", "dlq show", "context ls", "completion", "tenants"),
 }
 LOCAL_PROCESSES = {"dev", "run", "demo"}
