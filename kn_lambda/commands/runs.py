@@ -140,37 +140,45 @@ def _print_runs(runs: Sequence[RunJson], output: Output) -> None:
 
 def show(args: Namespace, output: Output) -> None:
     """Print a run's result, error location, steps, trace and log lines, or what happened to an event."""
+    since = int(parse_duration(args.since)) if args.since else None
     with connect_service(args) as service:
-        run, not_found = None, None
-        try:
-            run = service.get_run(args.run) if _RUN_ID.fullmatch(args.run) else None
-        except CommandError as error:
-            if error.status != Exit.UNKNOWN:
-                raise
-            not_found = error
+        may_be_run = _RUN_ID.fullmatch(args.run)
+        run = service.find_as(RunDetailsJson, build_path("runs", args.run)) if may_be_run else None
         if run is None:
-            scope = service.select_scope(service.settings.third_party)
-            since = int(parse_duration(args.since)) if args.since else None
-            event = service.get_as(EventStatusJson, "/event-status", event_id=args.run, since=since, **scope)
-            is_known = event["functions"] or event["dead_letters"]
-            if is_known or not (run := _find_by_event_prefix(service, args.run, scope)):
-                if not_found and not is_known:
-                    message = (
-                        f"no run has this ID or unique prefix; if it is an event's ID, {event['message']}"
-                    )
-                    raise CommandError(message, Exit.UNKNOWN, "runs ls")
+            event = _fetch_event(service, args.run, since)
+            if _is_known(event) or not may_be_run:
                 print_event(event, output)
                 return
+            if not (run := _find_by_event_prefix(service, args.run)):
+                message = f"no run has this ID or unique prefix; if it is an event's ID, {event['message']}"
+                raise CommandError(message, Exit.UNKNOWN, "runs ls")
         trace = _fetch_trace(service, run, output)
     output.result({**run, "trace": trace}, "\n".join(format_run(run, output, trace)), [run["id"]])
     if command := next_command(run):
         output.info(f"  next: kn-lambda runs {command}")
 
 
-def _find_by_event_prefix(service: Service, prefix: str, scope: Mapping[str, str]) -> RunDetailsJson | None:
+def _fetch_event(service: Service, event_id: str, since: int | None) -> EventStatusJson:
+    """Return an event's status in the selected tenant. Without `--tenant`, other tenants are tried too."""
+    for tenant in dict.fromkeys((service.settings.third_party, service.settings.tenant_flag)):
+        query = {"event_id": event_id, "since": since, **service.select_scope(tenant)}
+        is_last = tenant == service.settings.tenant_flag
+        # The context's tenant may be outside the token's scope.
+        response = service.request("GET", "/event-status", query=query, accept=() if is_last else (404,))
+        if response.status == 200 and _is_known(response.parse(EventStatusJson)):
+            break
+    return response.parse(EventStatusJson)
+
+
+def _is_known(event: EventStatusJson) -> bool:
+    return bool(event["functions"] or event["dead_letters"])
+
+
+def _find_by_event_prefix(service: Service, prefix: str) -> RunDetailsJson | None:
     """Return a run by the start of its event's ID, which is all that logs show of a UUID."""
     if not _UUID_PREFIX.fullmatch(prefix):
         return None
+    scope = service.select_scope(service.settings.tenant_flag)
     found = service.get_as(RunListJson, "/runs", text=prefix, **scope)["runs"]
     matches = [run["id"] for run in found if run["event"]["id"].startswith(f"{prefix}-")]
     if len(matches) > 1:

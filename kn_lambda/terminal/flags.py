@@ -688,7 +688,7 @@ _SCOPE_FLAGS: dict[str, tuple[Flag, ...]] = {
     **dict.fromkeys(("reject", "runs cancel", "runs callback"), (_EXPECTED_STAGE,)),
     **dict.fromkeys(("runs logs", "dlq show"), (_UNUSED_STAGE,)),
     "runs show": (
-        _tenant("the tenant of an event (default: the context's tenant, or all)"),
+        _tenant("the tenant of an event (default: the context's tenant, and then all others)"),
         _stage("the stage of an event (default: the context's stage, or all); a run is found in any stage"),
     ),
     **dict.fromkeys(("dev", "doctor"), (_STAGE,)),

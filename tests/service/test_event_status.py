@@ -276,3 +276,14 @@ async def test_dlq_commands_select_a_function_and_an_event(world, terminal):
         ("shop/prices", "e-3", "order.created"),
         ("shop/labels", "e-1", "order.created"),
     ]
+
+
+async def test_runs_show_looks_beyond_the_default_tenant_and_takes_a_short_uuid(world, terminal, monkeypatch):
+    event_id = "6f1c0e52-8a51-4d0b-9d3e-0c7e1b2a9f44"
+    dead_letter(world, PRICES, event_id)
+    kn = await terminal(world)
+    monkeypatch.setenv("KN_LAMBDA_TENANT", "acme")
+
+    assert "shop/prices" in (await kn("runs", "show", event_id))[1]
+    assert event_id in (await kn("runs", "show", event_id[:8]))[1]
+    assert "no record" in (await kn("runs", "show", event_id, "--tenant", "acme"))[1]
