@@ -2739,6 +2739,7 @@ components:
               time: {type: string, format: date-time}
               level: {type: string}
               text: {type: string}
+              stack: {type: string, description: 'The stack trace of an exception that the code has logged.'}
               uncertain: {type: boolean, description: 'Set if the line does not name its invocation, so it may belong to a concurrent one.'}
         history:
           type: array
@@ -3096,6 +3097,7 @@ components:
         subject: {type: [string, 'null']}
         internal_event: {type: object, description: "The `id`, `source` and `type` of the stored event, if the platform derived it from the sender's."}
         error: {type: [string, 'null'], description: "The start of the receiver's error message, or its class without the `data` permission."}
+        tenant: {type: [string, 'null'], description: 'The tenant ID, with its stage, whose credentials can access it.'}
         is_overflow: {type: boolean, description: "Whether the event has not failed, but waits for room in its function's backlog."}
         third_party_id: {type: [string, 'null']}
         call:

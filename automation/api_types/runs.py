@@ -154,6 +154,8 @@ class LogLineJson(TypedDict):
     time: str
     level: str
     text: str
+    stack: NotRequired[str]
+    """The stack trace of an exception that the code has logged."""
     uncertain: NotRequired[bool]
     """Set if the line does not name its invocation, so it may belong to a concurrent one."""
 

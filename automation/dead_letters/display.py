@@ -96,4 +96,4 @@ def _decode_base64(encoded: Any) -> Any:
 
 
 def _parse_json_or_text(text: str) -> Any:
-    return untrusted_json.loads_or_text(text) if text else None
+    return untrusted_json.loads_for_display(text) if text else None

@@ -106,7 +106,7 @@ class Step:
 def describe_steps(run: Execution) -> JournalJson:
     """Return a run's input, steps, timeout, retention and status as JSON."""
     journal: JournalJson = {
-        "data": untrusted_json.loads_or_text(run.operations[run.id].input or "null"),
+        "data": untrusted_json.loads_for_display(run.operations[run.id].input or "null"),
         "steps": [step.as_json() for step in steps_of(run)],
         "ends_at": _format_time(run.ends_at),
         "retention_days": run.origin["retention_days"],

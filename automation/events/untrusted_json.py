@@ -8,11 +8,17 @@ MAX_DEPTH: Final = 100
 """Maximum nesting depth. Serializers and templates recurse, with other stack depths than parsing."""
 
 
-def loads(text: str | bytes) -> Any:
+class SentNumber(float):
+    """A number that knows the digits with which it was sent."""
+
+    text: str
+
+
+def loads(text: str | bytes, decoder: json.JSONDecoder | None = None) -> Any:
     """Parse JSON, replacing NaN and infinity with None. Raises ValueError, also for deep nesting."""
     text = text if isinstance(text, str) else text.decode("utf-8-sig", "surrogatepass")
     try:
-        value = _DECODER.decode(text)
+        value = (decoder or _DECODER).decode(text)
     except RecursionError:
         raise ValueError(_TOO_DEEP) from None
     if text.count("{") + text.count("[") > MAX_DEPTH and is_deeper_than(value, MAX_DEPTH):
@@ -24,6 +30,14 @@ def loads_or_text(text: str) -> Any:
     """Return a JSON document, or the text itself if `loads` rejects it."""
     try:
         return loads(text)
+    except ValueError:
+        return text
+
+
+def loads_for_display(text: str) -> Any:
+    """Like `loads_or_text`, but each float is a SentNumber."""
+    try:
+        return loads(text, _DISPLAY_DECODER)
     except ValueError:
         return text
 
@@ -49,5 +63,12 @@ def _parse_finite(text: str) -> float | None:
     return number if math.isfinite(number) else None
 
 
+def _parse_sent_number(text: str) -> SentNumber | None:
+    number = SentNumber(text)
+    number.text = text
+    return number if math.isfinite(number) else None
+
+
 _TOO_DEEP: Final = f"nested too deeply; allowed: {MAX_DEPTH} levels"
 _DECODER: Final = json.JSONDecoder(parse_constant=_parse_finite, parse_float=_parse_finite)
+_DISPLAY_DECODER: Final = json.JSONDecoder(parse_constant=_parse_finite, parse_float=_parse_sent_number)

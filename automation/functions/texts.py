@@ -188,12 +188,14 @@ def describe_intent(event_type: str, plan: PlanJson | None, name: str = "") -> s
 
 
 def _requested_action(event_kind: str, plan: PlanJson) -> str:
-    if event_kind in _ACTIONS_BY_KIND:
+    after = plan.get("revision_after")
+    is_new_revision = after and after != plan.get("revision_before")
+    # A promotion deploys the change that waits in a replay test.
+    if event_kind in _ACTIONS_BY_KIND and not (is_new_revision and event_kind == "command.function.promote"):
         return _ACTIONS_BY_KIND[event_kind]
     if (reply := plan.get("reply")) and (restored := reply.get("restored")):
         return f"roll back to revision {restored}"
-    after = plan.get("revision_after")
-    if after and after != plan.get("revision_before"):
+    if is_new_revision:
         return f"deploy revision {after}"
     return "change the settings" if plan.get("configuration") else f"send {event_kind}"
 

@@ -423,7 +423,7 @@ class Run:
         return {
             **summary,
             "error": {**summary["error"], "stack": self.entry.stack},
-            "result": untrusted_json.loads_or_text(result) if result else None,
+            "result": untrusted_json.loads_for_display(result) if result else None,
             "lines": [line_json(at, text, is_shared=self.kind != JOB) for at, text in self.entry.lines],
             "history": [
                 {
@@ -482,7 +482,7 @@ def claim_key(run: str) -> str:
 
 def payload_of(message: bytes) -> Any:
     """Return a stored event's payload, or its raw text if it is nested too deeply to show."""
-    event = untrusted_json.loads_or_text(message.decode("utf-8", "replace"))
+    event = untrusted_json.loads_for_display(message.decode("utf-8", "replace"))
     data = event.get("data") if isinstance(event, dict) else event
     return data.get("payload") if isinstance(data, dict) else data
 
@@ -602,6 +602,8 @@ def line_json(at: int, text: str, *, is_shared: bool) -> LogLineJson:
     """Return a log line as JSON. `is_shared` means that its pod also runs other invocations."""
     message, timestamp = lines.parse_message(text), datetime.datetime.fromtimestamp(at / 10**9, datetime.UTC)
     line: LogLineJson = {"time": timestamp.isoformat(), "level": message.level, "text": message.text}
+    if message.stack and not message.ends_invocation:  # The last line's trace is the run's own.
+        line["stack"] = message.stack
     return {**line, "uncertain": True} if is_shared and is_uncertain(text) else line
 
 

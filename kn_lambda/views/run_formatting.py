@@ -164,6 +164,8 @@ def format_lines(lines: Sequence[LogLineJson], output: Output) -> Iterator[str]:
         level = f"{sanitize(line['level'])}: " if line["level"] else ""
         timestamp = output.colorize("dim", line["time"][11:23], output.out)
         yield f"{timestamp}  {_mark_uncertain(line)}{level}{sanitize_lines(line['text'])}"
+        if stack := line.get("stack"):
+            yield sanitize_lines(stack)
     if any(line.get("uncertain") for line in lines):
         yield UNCERTAIN_NOTE
 

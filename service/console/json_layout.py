@@ -2,7 +2,7 @@
 
 import json
 import re
-from typing import Final
+from typing import Any, Final
 
 from automation.events import untrusted_json
 
@@ -34,3 +34,16 @@ def indent_json(text: str) -> str:
         else:
             parts.append(": " if token == ":" else token)  # noqa: S105 - not a credential
     return "".join(parts)
+
+
+def format_json(value: Any, indent: str = "") -> str:
+    """Format a parsed value on several lines. A SentNumber keeps its digits."""
+    inner = indent + "  "
+    if isinstance(value, dict) and value:
+        members = (f"{format_json(str(key))}: {format_json(item, inner)}" for key, item in value.items())
+        return f"{{\n{inner}" + f",\n{inner}".join(members) + f"\n{indent}}}"
+    if isinstance(value, list | tuple) and value:
+        return f"[\n{inner}" + f",\n{inner}".join(format_json(item, inner) for item in value) + f"\n{indent}]"
+    return (
+        value.text if isinstance(value, untrusted_json.SentNumber) else json.dumps(value, ensure_ascii=False)
+    )

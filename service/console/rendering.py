@@ -24,7 +24,7 @@ from components import naming, stages
 from service.console import diff_lines, event_flow, graphs, run_steps, times
 from service.console.command_lines import format_command
 from service.console.forms import label_problem
-from service.console.json_layout import indent_json
+from service.console.json_layout import format_json, indent_json
 from service.console.runtimes import format_runtime
 from service.console.scope import Scope, format_url
 
@@ -75,11 +75,6 @@ def _hash_content(content: bytes) -> str:
 def _compact_json(value: Any) -> str:
     """Format a value as JSON on one line."""
     return json.dumps(value, ensure_ascii=False)
-
-
-def _indented_json(value: Any) -> str:
-    """Format a value as JSON on several lines."""
-    return json.dumps(value, ensure_ascii=False, indent=2)
 
 
 def _truncate(text: str, max_length: int = _MAX_SUMMARY_LENGTH) -> str:
@@ -147,7 +142,7 @@ _ENVIRONMENT.filters.update(
     moment=times.format_timestamp,
     digest=_short_digest,
     json=_compact_json,
-    lines=_indented_json,
+    lines=format_json,
     kind=texts.short_event_type,
     command_line=format_command,
     label=stages.format_name,

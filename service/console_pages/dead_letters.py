@@ -54,7 +54,7 @@ _ERRORS_BY_STATUS: Final[Mapping[int, type[PlatformError]]] = {
 """401 is omitted: both services read the same token file, so signing in again would not help."""
 
 
-def page_url(queue: DeadLetterQueue, page: str = "", **query: str) -> str:
+def page_url(queue: DeadLetterQueue, page: str = "", /, **query: str) -> str:
     """Return the URL of a page about the dead letters of a queue."""
     parameters = query if queue is DeadLetterQueue.WAITING else {**query, "place": queue}
     return format_url(PATH + (f"/{page}" if page else ""), **parameters)
@@ -254,7 +254,7 @@ def _list_functions(request: Request, rows: Iterable[FailureRow]) -> list[tuple[
 def _name_owner(letter: Json) -> tuple[str, str]:
     """Return a dead letter's tenant ID and function. Either is empty if its event names none."""
     tenant_id, _, name = display.function_of(letter).partition("/")
-    return tenant_id or letter["third_party_id"] or "", name
+    return tenant_id or letter.get("tenant") or "", name
 
 
 def _parse_filter(fields: Mapping[str, Any]) -> tuple[str, str]:

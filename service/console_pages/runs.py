@@ -301,6 +301,7 @@ def _to_log_lines(lines: Iterable[LogLineJson]) -> list[LogLine]:
         LogLine(
             at=line["time"][11:19],
             text=line["text"],
+            stack=line.get("stack", ""),
             severity=severity_of(line["level"]),
             is_uncertain=line.get("uncertain", False),
         )

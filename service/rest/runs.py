@@ -265,7 +265,7 @@ async def load_run_data(service: RunDependencies, run: Run) -> Any:
     if run.is_redacted:
         return None
     message = await service.runs.event(run.id) if run.has_event else None
-    return payload_of(message) if message else untrusted_json.loads_or_text(run.data or "null")
+    return payload_of(message) if message else untrusted_json.loads_for_display(run.data or "null")
 
 
 async def load_progress(service: RunDependencies, run: Run) -> JobProgressJson | None:

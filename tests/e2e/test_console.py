@@ -58,7 +58,7 @@ async def test_create_invoke_break_roll_back_and_delete(page):
     await page.get_by_role("button", name="Preview changes").click()
     await page.get_by_text("+    return event['nme']").wait_for()
     await page.locator("form .go").click()
-    await page.get_by_text("Finished: succeeded").wait_for()
+    await page.get_by_text("Finished: image built").wait_for()
     await page.get_by_role("link", name=FUNCTION).click()
     await wait_until_deployed(page, 2)
     assert await invoke(page) == "View failure details"

@@ -34,7 +34,8 @@ class BuildLog extends HTMLElement {
     this.#source.addEventListener("waits", ({ data }) => this.#setStatus(JSON.parse(data).why));
     this.#source.addEventListener("end", ({ data }) => {
       this.#close();
-      this.#setStatus(`Finished: ${JSON.parse(data).status}`);
+      const { status } = JSON.parse(data); // The deployment can still fail after its build.
+      this.#setStatus(`Finished: ${status === "succeeded" ? "image built" : status}`);
       document.querySelector("live-view")?.refresh();
     });
     this.#source.addEventListener("error", ({ data }) => {

@@ -14,6 +14,7 @@ from automation.events.configuration import Configuration, Durable
 from automation.events.model import Sender
 from automation.events.outbox_events import Kind
 from automation.functions.approval_policy import ApprovalOutcome
+from automation.functions.status import status_of
 from automation.outbox.derived_events import OutboxConfig, outbox_events
 from automation.outbox.state_changes import StateChange
 from automation.plans.pending_plan_index import Query
@@ -283,3 +284,28 @@ def test_no_event_order_bypasses_gate(tmp_path_factory, steps):
 def test_function_rule_affects_only_named_functions(name, status, make_world):
     rule = f'{{"name": "one", "when": {{"functions": ["{name}"]}}}}'
     assert make_world(gates=GateSettings(rules=f"[{rule}]")).start().status == status
+
+
+def test_plan_names_the_pending_change_that_it_replaces(make_world):
+    world = make_world(gates=BUILDING)
+    first = world.do(by("ann", world.function_deploy("e1", code={"parser.py": CODE})))
+    second = world.function_deploy("e2", code={"parser.py": CODE + b"#"})
+    replaced = f"the change by ann that is pending approval ({first.fields['plan_id']})"
+
+    assert {"about": "replaces", "text": replaced, "attention": True} in world.do(dry(second)).fields[
+        "summary"
+    ]
+    pending = world.do(second)
+    assert f"replaces: {replaced}" in world.describe()["parked"]["summary"]
+
+    world.parts.planner.reject(world.function, pending.fields["plan_id"], ApprovalOutcome(reason="not now"))
+    (condition,) = status_of(world.describe()).conditions
+    assert condition.line == "the function is not deployed: rejected: not now"
+
+
+def test_confirming_another_plan_records_what_became_of_the_pending_one(gated):
+    change = gated.build_start("e7", force=True)
+
+    gated.do(approving(change, gated.do(dry(change))))
+
+    assert "was superseded" in gated.parts.plans.end_reason(gated.pending_approval.fields["plan_id"])

@@ -3,6 +3,7 @@
 import datetime
 import json
 import re
+import time
 from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 
@@ -133,3 +134,28 @@ async def test_run_links_to_correlated_logs(mia, shopping):
     assert re.findall(r"\d\? (\S+ new order)|Lines marked with \?", text) == ["shop/checkout new order", ""]
     assert "kn-lambda logs --correlation &#39;o;x&#39; --since 1h" in text
     assert (await mia.get(f"/console/runs/{shopping.failed}/way")).status_code == 404
+
+
+async def test_run_shows_sent_digits_and_logged_exceptions(mia, shopping):
+    logged = {
+        "level": "error",
+        "message": "Exception on /",
+        "stack": "Traceback:\n  app.py\nKeyError: 'rate'",
+    }
+    run = shopping.fail_call(PRICES, 8, 2, 0, kept=False, lines=((time.time_ns(), json.dumps(logged)),))
+    shopping.parts.runs.save_event(run, b'{"data": {"payload": {"sum": [19.90, 12345678901234567.89]}}}')
+    shopping.log(PRICES, json.dumps(logged), 1, revision=2)
+
+    assert_shows(await mia.get(f"/console/runs/{run}"), "19.90,", "12345678901234567.89", "KeyError: 'rate'")
+    for path in (PAGE, f"{PAGE}/logs"):
+        assert_shows(await mia.get(path), "<summary>KeyError: 'rate'</summary>")
+
+
+async def test_reader_is_not_offered_the_editor(mia, shopping):
+    shopping.fail_call(PRICES, 1, 1, 50)
+    assert_shows(await mia.get(PAGE), "Edit the code")
+
+    shopping.write_tokens("rights=read tenant=shop")
+
+    assert_shows(page := await mia.get(PAGE), "View the last failure", "Quotas")
+    assert "Edit the code" not in page.text
