@@ -5,13 +5,11 @@ and an event that never reached its function has only a dead letter. Each source
 same `entry.run_id` if they describe the same invocation.
 """
 
-import datetime
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from automation.dead_letters import display
 from automation.events.model import FunctionId
 from automation.logs.event_logs import CorrelatedLine
 from automation.logs.invocation_lines import event_of, invocation_end_record
@@ -19,9 +17,7 @@ from automation.logs.lines import PodLine, parse_message, timestamp_of
 from automation.runs.record import (
     CALL,
     FAILED,
-    REQUESTED,
     SUCCEEDED,
-    WAITING,
     Entry,
     Run,
     TriggeringEvent,
@@ -39,24 +35,6 @@ class Delivery:
     has_record: bool
     """Whether the run can be opened by its ID. If not, only the log knows of it."""
     lines: Sequence[PodLine]
-
-
-def run_of_letter(letter: Json) -> Run:
-    """Return the invocation of a dead letter that has a `call`, as a run."""
-    call, is_waiting = letter["call"], letter.get("is_overflow")
-    entry = Entry(
-        kind=REQUESTED if is_waiting else FAILED,
-        function=FunctionId(*call["function"].partition("/")[::2]),
-        event=TriggeringEvent.of({**call, "id": letter["event_id"], "source": letter["source"]}),
-        at=datetime.datetime.fromisoformat(letter["kept_at"] or "1970-01-01T00:00:00+00:00"),
-        message="" if is_waiting else letter.get("error") or display.describe_cause(letter),
-    )
-    run = Run.of_invocation(call["run_id"], entry)
-    return (
-        replace(run, state=WAITING, attempts=0)
-        if is_waiting
-        else replace(run, attempts=1 + letter["replays"])
-    )
 
 
 def split_log(steps: Sequence[CorrelatedLine], event_id: str) -> dict[str, tuple[list[Entry], list[PodLine]]]:

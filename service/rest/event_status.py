@@ -10,12 +10,13 @@ from starlette.responses import Response
 
 from automation.api_types.runs import DeliveryJson, EventStatusJson, RunJson
 from automation.dead_letters.display import run_of
+from automation.dead_letters.runs import run_of_letter
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.function_filter import PARAMETERS, FunctionFilter
 from automation.functions.texts import pluralize
 from automation.logs.event_logs import CorrelatedLines, LogSearch
 from automation.logs.lines import SECOND
-from automation.runs.event_runs import Delivery, combine, run_of_letter, split_log
+from automation.runs.event_runs import Delivery, combine, split_log
 from automation.runs.record import CALL, JOB, RESENT, RUNNING, SUCCEEDED, Run, line_json
 from automation.runs.store import Query
 from service.clients.dead_letter_search import search_dead_letters

@@ -15,6 +15,7 @@ from starlette.responses import Response
 
 from automation.api_types.runs import JobProgressJson, JournalJson, RunDetailsJson
 from automation.dead_letters import display
+from automation.dead_letters.runs import run_of_letter
 from automation.durable.compatibility import MAX_BYTES, CompatibilityChecker, Replays
 from automation.durable.operations import RequestRejected
 from automation.durable.replay_verdicts import REPLAYS_PER_RUN, redact_report
@@ -29,7 +30,6 @@ from automation.logs.queries import FunctionLogs
 from automation.logs.queries import Query as LogQuery
 from automation.outbox.audit_log import AuditEntry, AuditLog
 from automation.periodic.periodic_tasks import PeriodicTasks
-from automation.runs.event_runs import run_of_letter
 from automation.runs.invocation_history import InvocationHistory
 from automation.runs.receiver import RecordReceiver
 from automation.runs.record import DURABLE, JOB, RUNNING, Run, payload_of
