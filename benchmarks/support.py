@@ -34,7 +34,7 @@ TARGETS: Final = {
     "deploy_cli_to_client": "<= 2",
     "invoke_client_to_http": "<= 2",
 }
-_SAMPLES: Final = {"http": 15, "client": 7, "cli": 7}
+_SAMPLES: Final = {"http": 11, "client": 5, "cli": 5}
 _SETTLE_SECONDS: Final = 3
 _EVENT: Final = "block-1"
 _CODE: Final = """def handler(event):

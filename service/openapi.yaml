@@ -1023,7 +1023,7 @@ paths:
         '503': *unavailable
       parameters:
       - {name: follow, in: query, schema: {type: string, enum: ['true', 'false'], default: 'false'}}
-      - {name: tail, in: query, schema: {type: integer, minimum: 1, maximum: 10000, description: Number of most recent lines to return for each pod.}}
+      - {name: tail, in: query, schema: {type: integer, minimum: 1, maximum: 10000, description: Number of most recent lines to return.}}
       - {name: since, in: query, schema: {type: integer, minimum: 1, maximum: 2592000, description: 'Maximum age of a line, in seconds.'}}
       - {name: revision, in: query, schema: {type: integer, minimum: 1, maximum: 1000000000}}
       - {name: Last-Event-ID, in: header, schema: {type: string, pattern: '^([0-9]{1,19}|end)$'}}
@@ -1051,7 +1051,7 @@ paths:
         '503': *unavailable
       parameters:
       - {name: follow, in: query, schema: {type: string, enum: ['true', 'false'], default: 'false'}}
-      - {name: tail, in: query, schema: {type: integer, minimum: 1, maximum: 10000, description: Number of most recent lines to return for each pod.}}
+      - {name: tail, in: query, schema: {type: integer, minimum: 1, maximum: 10000, description: Number of most recent lines to return for each function.}}
       - {name: since, in: query, schema: {type: integer, minimum: 1, maximum: 2592000, description: 'Maximum age of a line, in seconds.'}}
       - {name: Last-Event-ID, in: header, schema: {type: string, pattern: '^([0-9]{1,19}|end)$'}}
       security: [{token: []}]
