@@ -134,7 +134,7 @@ async def test_concurrent_changes_are_attributed_and_reported(gated, page, tmp_p
     await page.get_by_role("link", name="A run is waiting for a callback").click()
     await page.get_by_role("button", name="Respond yes").wait_for()
     await page.route(page.url, lambda asked: asked.abort())  # stop his page from updating
-    run = page.url.rpartition("/")[2]
+    run = page.url.partition("?")[0].rpartition("/")[2]
     assert (await vera.run_command("runs", "callback", run, "false"))[0] == Exit.DONE
     await page.get_by_role("button", name="Respond yes").click()
     assert "Vera responded no" in await page.get_by_role("alert").inner_text()

@@ -3,6 +3,7 @@
 import asyncio
 import io
 import itertools
+import json
 import re
 import shutil
 import tarfile
@@ -112,14 +113,19 @@ async def test_no_route_shows_a_marked_secret(session, operator, http):
         "build_id": [build["build_id"] for build in builds],
     }
 
+    async def request(send, path, **options):
+        """Return a response's body. Reading every route exceeds the rate limit, which would hide a leak."""
+
+        async def attempt():
+            async with send(url + path, **options) as response:
+                return response.status, await response.read()
+
+        return (await eventually_async(attempt, until=lambda response: response[0] != 429))[1]
+
     async def read_everything(**token):
-        async with operator.post(f"{url}/tokens", json=token) as response:
-            headers = {"Authorization": f"Bearer {(await response.json())['token']}"}
-        pages = {}
-        for path in list_paths(values):
-            async with http.get(url + path, headers=headers) as response:
-                pages[path] = unpack(await response.read())
-        return pages
+        created = json.loads(await request(operator.post, "/tokens", json=token))
+        headers = {"Authorization": f"Bearer {created['token']}"}
+        return {path: unpack(await request(http.get, path, headers=headers)) for path in list_paths(values)}
 
     def find(pages, *markers):
         return [(path, marker) for path, text in pages.items() for marker in markers if marker in text]
