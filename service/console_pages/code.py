@@ -4,6 +4,7 @@ It converts a revision's archive to editable text files, and back.
 """
 
 import asyncio
+import contextlib
 import hashlib
 import os.path
 import tarfile
@@ -15,7 +16,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.api_types.functions import FunctionJson
-from automation.errors import InvalidEvent, PlatformError
+from automation.errors import InvalidEvent, PlatformError, RevisionNotFound
 from automation.events.model import FunctionId
 from automation.events.types import TYPE_PREFIX
 from automation.functions.remedies import revision_entry
@@ -138,10 +139,13 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def show(request: Request) -> Response:
         function = function_from_path(request)
         description = await require_function(function, console.live_status.describe)
-        if not (description["revision"] or description["build"]):
+        source = request.query_params.get("revision")
+        if not source and (unapplied := _find_unapplied(description)):
+            with contextlib.suppress(RevisionNotFound):  # The code of a failed build expires.
+                return await editor(request, description, unapplied, {})
+        if not description["revision"]:
             return redirect_to(Scope(function.third_party_id).url("/console/new", name=str(function)))
-        default = _find_unapplied(description) or str(description["revision"])
-        return await editor(request, description, request.query_params.get("revision") or default, {})
+        return await editor(request, description, source or str(description["revision"]), {})
 
     async def editor(
         request: Request, description: FunctionJson, source: str, edits: Mapping[str, str], **values: Any
@@ -149,10 +153,8 @@ def endpoints(console: Console) -> list[Endpoint]:
         function, newest = function_from_path(request), str(description["revision"])
         files, base = await load_files(function, source), _running_hash(description)
         running = await load_files(function, newest) if base and source != newest else files
-        texts, handler = (
-            {**files.texts, **edits},
-            next((each["handler"] for each in description["revisions"]), ""),
-        )
+        texts = {**files.texts, **edits}
+        handler = next((revision["handler"] for revision in description["revisions"]), "handler.handler")
         return console.page(
             request,
             "code",
@@ -162,7 +164,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             source=source,
             unapplied=_find_unapplied(description),
             base=base,
-            texts=sort_files(texts, handler or "handler.handler"),
+            texts=sort_files(texts, handler),
             others=files.others,
             diff=diff_files(running.texts, texts),
             **{"outdated": False, **values},

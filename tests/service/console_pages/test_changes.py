@@ -6,8 +6,10 @@ import uuid
 
 import pytest
 
+from automation.events.configuration import Configuration, SecretVariable
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES
+from components import naming
 from service.console.starter_code import load_starter
 from tests.service.console_helpers import HOSTILE, assert_shows, form_of, page_text
 from tests.service.messages import DELETE, TYPE_PREFIX
@@ -176,6 +178,23 @@ async def test_editor_diffs_against_current_revision(author, hello):
     assert_shows(earlier := await author.get(f"{EDITOR}?revision=1"), "- return 2", "readonly")
     assert "Preview changes" not in earlier.text
     assert [await author.status(f"{EDITOR}?revision={number}") for number in "9x"] == [404, 400]
+
+
+async def test_editor_opens_a_failed_build_until_its_code_expires(author, hello):
+    hello.put(OTHER_CODE, parser="hello")
+    await hello.send(hello.build_failed(await hello.send(hello.build_start())))
+    assert_shows(await author.get(EDITOR), "This is the change that failed", "return 2")
+
+    hello.parts.store.remove_context(hello.recorded.build.context_key)
+
+    assert_shows(await author.get(EDITOR), "Code of revision 1", "Preview changes")
+
+
+async def test_deletion_says_that_secrets_remain(author, hello):
+    variable = SecretVariable(name="KEY", secret=naming.function_secret("acme", "hello"), key="KEY")
+    await hello.send(hello.function_deploy(configuration=Configuration(secrets=(variable,))))
+
+    assert_shows(await plan(author, DELETE), "Keeps its secrets")
 
 
 async def test_new_function_deploys_from_template(author, hello):
