@@ -136,11 +136,11 @@ async def test_addresses_are_tried_in_order(resolver):
         await connect("function.test", refusing=addresses)
 
 
-async def test_address_that_drops_packets_leaves_time_for_the_next(resolver, monkeypatch):
+@pytest.mark.virtual_clock
+async def test_address_that_drops_packets_leaves_time_for_the_next(resolver):
     async def open_connection(address, port):
         return await asyncio.Future() if address == "192.0.2.1" else address
 
-    monkeypatch.setattr(dns, "_ADDRESS_SECONDS", 0.01)
     resolver.addresses["backend.test"] = ["192.0.2.1", "192.0.2.2"]
     assert await dns.connect_to_host(open_connection, "backend.test", 80, None) == "192.0.2.2"
 
