@@ -40,8 +40,8 @@ _PYTHON_SUPPORT_FILES: Final = (
     *("poetry.lock", "poetry.toml", "pdm.lock", "pdm.toml", "Pipfile.lock", ".python-version"),
 )
 _IMPORT_ERRORS: Final = re.compile(r"\b(?:ImportError|ModuleNotFoundError|Exception|BaseException)\b")
-_IMPORT_TEXT: Final = re.compile(r"from((?:[\w. \t\f]|\\\n)+?)\bimport\b|import\b((?:[^\n;\\]|\\\n)*)")
-"""Captures the text that names the modules of each Python import, also in comments and strings."""
+_IMPORT_TEXT: Final = re.compile(r"from[\s\\]+(?=(\w+))|import\b((?:[^\n;\\]|\\\n)*)")
+"""Captures the text that may name the modules of each Python import, also in comments and strings."""
 _TOP_LEVEL_NAME: Final = re.compile(r"(?<![\w.])\w+")
 
 
@@ -194,11 +194,12 @@ def _add_python(
     """Add the modules that the function imports, directly or indirectly."""
     project_root, queue = _nearest([folder, *parents], *_PYTHON_MANIFESTS), list(sources)
     find = functools.cache(_find_module)
+    lacks_manifests = project_root not in (None, folder)
 
     def may_matter(name: str) -> bool:
-        if project_root not in (None, folder, *result.homes):
-            return True
-        return any((module := find(parent, name)) and module not in result.sources for parent in parents)
+        return lacks_manifests or any(
+            (module := find(parent, name)) and module not in result.sources for parent in parents
+        )
 
     for position, path in enumerate(queue):
         text = _read_source(path)
@@ -211,8 +212,10 @@ def _add_python(
             module = next(
                 (resolved for directory in search_path if (resolved := find(directory, name))), None
             )
-            if module is None and is_required and project_root and project_root != folder:
-                result.homes[project_root] = (*_PYTHON_MANIFESTS, *_PYTHON_SUPPORT_FILES)
+            if module is None and is_required and project_root and lacks_manifests:
+                others = result.homes.get(project_root, ())  # Those of another language.
+                result.homes[project_root] = (*others, *_PYTHON_MANIFESTS, *_PYTHON_SUPPORT_FILES)
+                lacks_manifests = False
             elif module and not module.is_relative_to(folder) and module not in result.sources:
                 result.sources[module] = None
                 queue += sorted(module.rglob("*.py")) if module.is_dir() else [module]

@@ -20,6 +20,7 @@ def find(root, code):
     "from shared.sub import(a,\n b)",
     "from \\\n shared \\\n import a",
     "# taken from there\nimport shared",
+    "# taken from \\\nimport shared",
     "if mode == 'import': from shared import a",
     "def f():\r\n\timport\tshared\r\n",
 )
@@ -33,4 +34,18 @@ def test_mention_is_not_an_import(tmp_path):
 
 def test_file_without_a_parents_module_is_not_parsed(tmp_path):
     with patch.object(parent_imports.python_syntax, "try_parse", side_effect=AssertionError):
-        assert find(tmp_path, "import json, requests\nfrom flask import shared") == []
+        assert find(tmp_path, "import json, requests\nfrom flask import Flask") == []
+
+
+def test_finds_python_manifests_beside_those_of_another_language(tmp_path):
+    code = {"fn/handler.py": "import requests", "fn/tool.js": "require('express')"}
+    write_files(
+        tmp_path,
+        {"requirements.txt": "requests", "package.json": '{"dependencies": {"express": "5"}}', **code},
+    )
+
+    found = parent_imports.find_parent_imports(
+        tmp_path / "fn", [tmp_path / name for name in code], [tmp_path]
+    )
+
+    assert {"requirements.txt", "package.json"} <= set(found.homes[tmp_path])
