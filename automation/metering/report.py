@@ -95,16 +95,14 @@ class UsageReports:
         # A replica that was killed just after the start of the period last wrote in the hour before.
         for hour, record in self._read_records(range(start - HOUR, start_of_hour(end - 1) + 1, HOUR)):
             gaps += record.find_gaps()
-            if hour < max(start, not_before):
-                continue
-            for name, tenant_id, amount in _list_amounts(record):
+            amounts = _list_amounts(record, by_function=by_function) if hour >= max(start, not_before) else ()
+            for name, owner, amount in amounts:
+                tenant_id, _, parser_id = owner.partition("/")
                 if stages.includes(scope, tenant_id):
-                    totals[stages.owner_of(tenant_id)][tenant_id, ""].update({name: amount})
-            for name, function, amount in _list_function_amounts(record) if by_function else ():
-                tenant_id, _, parser_id = function.partition("/")
-                if stages.includes(scope, tenant_id):
-                    totals[stages.owner_of(tenant_id)][tenant_id, ""].update({name: -amount})
-                    totals[stages.owner_of(tenant_id)][tenant_id, parser_id].update({name: amount})
+                    parts = totals[stages.owner_of(tenant_id)]
+                    parts[tenant_id, parser_id].update({name: amount})
+                    if parser_id:  # The tenant's total includes it.
+                        parts[tenant_id, ""].update({name: -amount})
         return totals, gaps
 
     def _read_records(self, hours: range) -> Iterator[tuple[int, HourRecord]]:
@@ -120,20 +118,17 @@ class UsageReports:
                 yield from pool.map(read, hours[offset : offset + 24])
 
 
-def _list_amounts(record: HourRecord) -> Iterator[tuple[str, str, float]]:
-    """Yield the field, tenant ID and amount of each total in a record."""
+def _list_amounts(record: HourRecord, *, by_function: bool) -> Iterator[tuple[str, str, float]]:
+    """Yield the field, the tenant ID or function, and the amount of each total in a record."""
     for name, totals in (("core_hours", record.core_seconds), ("gib_hours", record.gib_seconds)):
         yield from ((name, tenant_id, seconds / HOUR) for tenant_id, seconds in totals.items())
-    for counts in record.invocations.values():
-        yield from (("invocations", tenant_id, count) for tenant_id, count in counts.items())
-
-
-def _list_function_amounts(record: HourRecord) -> Iterator[tuple[str, str, float]]:
-    """Yield the field, function and amount of each function's part of the totals."""
-    for function, seconds in record.function_seconds.items():
-        yield from (("core_hours", function, seconds[0] / HOUR), ("gib_hours", function, seconds[1] / HOUR))
-    for counts in record.function_invocations.values():
-        yield from (("invocations", function, count) for function, count in counts.items())
+    for function, (cores, gib) in record.function_seconds.items() if by_function else ():
+        yield from (("core_hours", function, cores / HOUR), ("gib_hours", function, gib / HOUR))
+    for counts in (
+        *record.invocations.values(),
+        *(record.function_invocations.values() if by_function else ()),
+    ):
+        yield from (("invocations", owner, count) for owner, count in counts.items())
 
 
 def _format_functions(amounts: _Amounts, *, is_complete: bool) -> list[dict[str, Any]]:
