@@ -82,6 +82,8 @@ class Invocation:
     error: InvocationFailed | None
     output: tuple[str, ...] = ()
     """The lines that the handler has printed or logged."""
+    uncertain_output: tuple[str, ...] = ()
+    """The lines without an invocation's ID that the instance wrote meanwhile. They may be another one's."""
     run_id: str | None = None
     file: str | None = None
     line: int | None = None
@@ -228,19 +230,23 @@ class Client(SupportMethods):
         invocation = Invocation(event_id=event_id, result=result, error=error)
         with contextlib.suppress(ClientError):  # The function has run, so its result must not be lost.
             for _ in poll(timeout) if event_id else ():
-                lines = self.get_logs(name, event_id=event_id, tail=_MAX_OUTPUT_LINES, stage=stage)
-                output = tuple(line["text"] for line in lines if not line.get("ends_invocation"))
-                invocation = replace(invocation, output=output)
                 for found in self.get_event(name, event_id, stage=stage)["functions"]:
                     frames = (found["error"] or {}).get("frames") or [{}]
                     place = {key: frames[-1].get(key) for key in ("file", "line")}
                     invocation = replace(invocation, run_id=found["run_id"], **place)
-                if invocation.run_id and len(output) < len(lines):
+                lines = self.get_logs(name, event_id=event_id, tail=_MAX_OUTPUT_LINES, stage=stage)
+                printed = [line for line in lines if not line.get("ends_invocation")]
+                invocation = replace(
+                    invocation,
+                    output=tuple(line["text"] for line in printed if not line.get("uncertain")),
+                    uncertain_output=tuple(line["text"] for line in printed if line.get("uncertain")),
+                )
+                if invocation.run_id and len(printed) < len(lines):
                     invocation = replace(invocation, is_complete=True)
                     break
-            if error and invocation.run_id:  # Otherwise `retry_all` would run the sample again.
-                with translate_errors():
-                    self._transport.request("POST", build_path("runs", invocation.run_id, "cancel"), b"")
+        if error and invocation.run_id:  # Otherwise `retry_all` would run the sample again.
+            with contextlib.suppress(ClientError), translate_errors():
+                self._transport.request("POST", build_path("runs", invocation.run_id, "cancel"), b"")
         return invocation
 
     @translate_errors()

@@ -254,3 +254,25 @@ def test_result_that_python_cannot_parse_is_the_functions_failure(plane):
 
     with pytest.raises(InvocationFailed, match="nested too deeply"):
         plane.client.invoke(NAME)
+
+
+FAILED_TEST = [
+    Response(200, {"error": {"code": "RUNTIME_ERROR", "message": "no"}}, {"ce-causationid": "e-1"}),
+    Response(200, {"functions": [{"run_id": "f00", "error": None}]}),
+]
+
+
+def test_output_of_a_test_excludes_lines_that_may_be_another_invocations(plane):
+    lines = [{"text": "mine"}, {"text": "whose?", "uncertain": True}, {"text": "", "ends_invocation": True}]
+    plane.answers = [*FAILED_TEST, Response(200, {"lines": lines, "continue": None}), Response(200, {})]
+
+    test = plane.client.test_invoke(NAME)
+
+    assert (test.output, test.uncertain_output, test.is_complete) == (("mine",), ("whose?",), True)
+
+
+def test_failed_test_is_dismissed_although_its_log_is_unreadable(plane):
+    plane.answers = [*FAILED_TEST, Response(400, {"error": "no logs"}), Response(200, {})]
+
+    assert not plane.client.test_invoke(NAME).is_complete
+    assert plane.requests[-1].path == "/runs/f00/cancel"
