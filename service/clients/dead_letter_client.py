@@ -81,6 +81,10 @@ class _Rejected(PlatformError):
     """Withdraws the audit event of a request that has changed nothing."""
 
 
+class _Failed(DependencyUnavailable):
+    """Leaves the status `unknown` in the audit event of a request that may have changed something."""
+
+
 class DeadLetterGateway:
     """Forwards requests to the dead-letter service, if a URL is configured. Not thread-safe.
 
@@ -134,11 +138,11 @@ class DeadLetterGateway:
             PERMISSIONS_HEADER: ",".join(request.state.holder.sorted_permissions),
         }
         entry = _audit_entry(request.state.holder, target, body if method == "POST" else b"")
-        with contextlib.suppress(_Rejected):
+        with contextlib.suppress(_Rejected, _Failed):
             async with self._audit_log.record(entry, dry_run=method != "POST"):
                 forward = partial(client.forward, method, target, headers, body)
-                if (response := await self._readers.run(forward, requester())).status in range(400, 500):
-                    raise _Rejected(target)
+                if (response := await self._readers.run(forward, requester())).status >= 400:
+                    raise (_Rejected if response.status < 500 else _Failed)(target)
         has_purged = response.status == 200 and unquote(urlsplit(target).path) == _PURGE
         if has_purged and (run_ids := json.loads(response.body).get("run_ids")):
             await self._dismiss_runs(run_ids, request.state.holder.name)

@@ -51,6 +51,18 @@ async def test_lists_what_a_token_did(world, program, terminal):
     assert "no audit events found" in (await kn("audit", "--user", "bob"))[2]
 
 
+async def test_replay_that_fails_is_not_listed_as_applied(world, program):
+    program.folder.rmdir()
+    client = client_of(world)
+    assert (await client.post("/api/dlq/replay", json={})).status_code == 503
+
+    world.clock.forward(seconds=600)
+    world.automation.audit_log.send_stored(lambda: False)
+
+    events = (await client.json("/audit-events"))["events"]
+    assert [event["details"]["status"] for event in events] == ["unknown"]
+
+
 @cases("user=", "since=yesterday", "since=2026-01-02T00:00:00Z&until=2026-01-01T00:00:00Z", "tenant=acme")
 async def test_rejects_invalid_query(query, world):
     assert error_text(await client_of(world).get(f"/audit-events?{query}"), 400)
