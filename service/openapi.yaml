@@ -297,6 +297,7 @@ paths:
         - `filter`: comma-separated `key=value` pairs. The keys are `category`, `cause`, `reason`, `type`, `source`, `third_party`, `id`, `letter` and `run`.
           A trailing `*` matches any suffix.
         - `maxAge`, `minAge`: time since the event was dead-lettered, such as `90s`, `30m`, `24h` or `7d`.
+        - `until`: the latest time at which it was dead-lettered.
         - `count`: maximum number of dead letters. The default is 50 for a list, 10 for a replay and 1000 for a purge.
         - `place`: `waiting` (default) or `poison`.
 
@@ -315,6 +316,7 @@ paths:
       - {name: filter, in: query, schema: {type: string}}
       - {name: maxAge, in: query, schema: {type: string}}
       - {name: minAge, in: query, schema: {type: string}}
+      - {name: until, in: query, schema: {type: string, format: date-time}}
       - {name: count, in: query, schema: {type: integer}}
       - {name: place, in: query, schema: {type: string}}
       - {name: after, in: query, schema: {type: string}}
@@ -343,7 +345,7 @@ paths:
       description: |
         The body selects dead letters with the same fields as the list: `{"count": 10, "filter": "category=transient", "maxAge": "24h"}`. With
         `force`, they are replayed even if the target queue has a backlog or no consumer. Replaying an event that changes a function requires the
-        `deploy` permission. `ids` limits the replay to a list of dead letters.
+        `deploy` permission. `ids` limits the replay to a list of dead letters, and publishes identical copies of an event once.
 
         `failures` lists the dead letters that stay in the queue: no queue is bound to their type, their body is not an event, or the token may not
         send them. `stopped` gives the reason why the rest were not replayed. To run the scheduled replay now, use `kubectl port-forward` to send

@@ -5,6 +5,7 @@
   text                               a part of the event or of its error
   filter                             `category=transient,type=order.*`: all conditions must match
   maxAge, minAge                     `24h`, `30m`, `90s`, `7d`
+  until                              the latest time at which a dead letter was stored
 
 Filter keys: category (or class), reason, cause, type, source, third_party, tenant (the exact tenant ID,
 which may name a stage), id (the event ID), letter (the dead letter's ID) and run. `type`, `source` and `id`
@@ -18,9 +19,10 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from automation.dead_letters.causes import find_message
-from automation.dead_letters.views import CATEGORIES, CAUSES, DeadLetterInfo, read_data
+from automation.dead_letters.views import CATEGORIES, CAUSES, DeadLetterInfo, read_bytes
 from automation.errors import InvalidEvent
 from automation.events.amqp_message import AmqpMessage
+from automation.events.field_readers import TIME, parse_time
 from automation.events.function_filter import PARAMETERS, TEXT, FunctionFilter
 from automation.events.text_search import contains_text
 from components import stages
@@ -42,7 +44,7 @@ _FILTER_KEYS: Final[Mapping[str, Callable[[DeadLetterInfo], Iterable[str]]]] = {
     "run": lambda kept: [call["run_id"]] if (call := kept.call) else [],
 }
 _ALL_FUNCTIONS: Final = FunctionFilter()
-_TEXT_FIELDS: Final = {**PARAMETERS, "text": TEXT}
+_TEXT_FIELDS: Final = {**PARAMETERS, "text": TEXT, "until": TIME}
 _ALLOWED_VALUES: Final[Mapping[str, tuple[str, ...]]] = {"category": CATEGORIES, "cause": CAUSES}
 """Allowed values of some keys, so that a typo is an error instead of an empty result."""
 _ALIASES: Final = {"class": "category", "third_party_id": "third_party", "thirdParty": "third_party"}
@@ -63,6 +65,8 @@ class Query:
     """Whether the reader may see event data. Hidden data is not searched."""
     ids: frozenset[str] | None = None
     """The IDs of the only dead letters that may match."""
+    until: datetime.datetime | None = None
+    """Excludes what was stored later. An event that fails again gets a dead letter with the same ID."""
     max_age_seconds: float | None = None
     min_age_seconds: float = 0.0
     count: int = 10
@@ -73,6 +77,8 @@ class Query:
         if not stages.includes(self.tenant, info.owner) or not (self.ids is None or info.id in self.ids):
             return False
         if self.functions != _ALL_FUNCTIONS and not self.functions.includes(info.concerns):
+            return False
+        if self.until and info.kept_at and info.kept_at > self.until:
             return False
         age = info.age_seconds(now)
         if age < self.min_age_seconds or (self.max_age_seconds is not None and age > self.max_age_seconds):
@@ -91,7 +97,8 @@ class Query:
             info.attributes.get("correlationid", ""),
         ]
         if self.with_data:
-            texts += [info.event["subject"], find_message(info.response), read_data(message)]
+            data = read_bytes(message).decode(errors="replace")
+            texts += [info.event["subject"], find_message(info.response), data]
         return contains_text(texts, self.text)
 
 
@@ -112,6 +119,7 @@ def parse_query(fields: Mapping[str, Any], *, count: int, also: frozenset[str] =
         if not (isinstance(value, str) and _TEXT_FIELDS[name].accepts(value))
     ]
     query = Query(
+        until=parse_time(texts.pop("until", None)),
         event_id=texts.pop("event_id", ""),
         text=texts.pop("text", ""),
         functions=FunctionFilter(**texts),

@@ -7,6 +7,7 @@ import asyncio
 import bisect
 import builtins
 import datetime
+import hashlib
 import json
 import logging
 from collections import Counter, defaultdict
@@ -42,6 +43,7 @@ from automation.dead_letters.views import (
     NotReplayable,
     describe,
     detail,
+    read_bytes,
     to_replay_message,
 )
 from automation.events.amqp_message import AmqpMessage
@@ -266,8 +268,12 @@ class DeadLetterManager:
     async def replay(
         self, queue_kind: DeadLetterQueue, query: Query, *, admit: Admit = _admit_all, force: bool = False
     ) -> ReplayReport:
-        """Replay the matching dead letters one by one. `force` ignores the replay target's load."""
-        report = await self._replay(queue_kind, self._select_matching(query), admit, force=force)
+        """Replay the matching dead letters one by one. `force` ignores the replay target's load.
+
+        A query by IDs publishes each event once, however many copies of it are stored.
+        """
+        visitor = self._select_matching(query)
+        report = await self._replay(queue_kind, visitor, admit, force=force, once=bool(query.ids))
         if query.tenant and report.stopped:  # The reason counts the events of all tenants.
             report.stopped = "the target queue cannot accept events now"
         return report
@@ -460,12 +466,18 @@ class DeadLetterManager:
         admit: Admit,
         *,
         force: bool,
+        once: bool = False,
     ) -> ReplayReport:
-        report = ReplayReport([], [])
+        report, published = ReplayReport([], []), dict[object, dict[str, Any]]()
         async with self._sessions.open(queue_kind) as session:
             selected, report.complete = await session.scan(visitor)
             initial = await session.target()
             for index, message in enumerate(selected):
+                key = self._identify(message.message) if once else index
+                if key in published:
+                    await session.delete(message)
+                    report.replayed.append(published[key])
+                    continue
                 if index:
                     await asyncio.sleep(self._policy.gap_seconds)
                 current = await session.target()
@@ -474,15 +486,20 @@ class DeadLetterManager:
                     if force
                     else self._backpressure_reason(current.waiting, initial.waiting, current.takers)
                 )
-                if report.stopped is None:
-                    await self._replay_one(session, message, admit, report)
+                if report.stopped is None and await self._replay_one(session, message, admit, report):
+                    published[key] = report.replayed[-1]
                 if report.stopped is not None:
                     break
         return report
 
+    def _identify(self, message: AmqpMessage) -> tuple[str, bytes]:
+        """Return what the copies of an event share. A sender may have reused its ID for other data."""
+        return self._describe(message).id, hashlib.sha256(read_bytes(message)).digest()
+
     async def _replay_one(
         self, session: QueueSession, selected: SelectedMessage, admit: Admit, report: ReplayReport
-    ) -> None:
+    ) -> bool:
+        """Add the replay of a dead letter to a report, and return whether it has succeeded."""
         stored = self._describe(selected.message)
         ids = {"id": stored.id, "event_id": stored.event["id"][:MAX_NAME_LENGTH] or None}
         try:
@@ -497,13 +514,15 @@ class DeadLetterManager:
         except (NotReplayable, ReplayRejected) as error:
             if stored.is_overflow and isinstance(error, ReplayTargetFull):  # It only has to wait longer.
                 report.stopped = str(error)
-                return
+                return False
             self._metrics.count_replay(stored.category, "failure")
             report.failed.append({**ids, "error": str(error)})
         else:
             self._metrics.count_replay(stored.category, "success")
             report.replayed.append(ids)
             report.receivers[receiver_key(stored)] += stored.replays + 1 < self._policy.most_replays
+            return True
+        return False
 
     def _backpressure_reason(self, waiting: int, initial_waiting: int, consumers: int) -> str | None:
         """Return why the target cannot accept events now, or None if it is ready."""

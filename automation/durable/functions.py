@@ -183,6 +183,8 @@ class DurableFunctions:
                 last = self.executions.find(name)
             except RequestRejected:
                 break
+        if last.id != run and step is None:  # That retry may have failed already, but after further steps.
+            raise RequestRejected(f"this run was retried as {last.id}", status=409)
         if last.id != run and (last.is_running or last.status == SUCCEEDED) and not again:
             state = "is running" if last.is_running else "has succeeded"
             raise RequestRejected(

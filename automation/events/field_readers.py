@@ -38,6 +38,9 @@ def parse_time(value: Any) -> datetime.datetime | None:
         return None
 
 
+TIME: Final = Syntax("a time such as 2026-11-01T00:00:00Z", lambda text: parse_time(text) is not None)
+
+
 def as_utf8(value: str) -> str:
     """Decode an HTTP header's value, which was read as latin-1, as UTF-8 if it is valid UTF-8.
 

@@ -6,10 +6,15 @@ from typing import Any
 from kn_lambda.api.transport import Transport, function_path
 
 
+def count_failures(transport: Transport, name: str) -> dict[str, Any]:
+    """Return the report of a dry run. Raises CommandError."""
+    return transport.request("POST", function_path(name, "retry"), b"", query={"dry_run": "true"}).json()
+
+
 def retry_failures(transport: Transport, name: str, token: str) -> Iterator[dict[str, Any]]:
     """Yield the totals after each request. Raises CommandError.
 
-    `token` is `continue` of a dry run. With it, a repeated request retries nothing twice.
+    `token` is `continue` of `count_failures`. With it, a repeated request retries nothing twice.
     """
     totals: dict[str, Any] = {"dead_letters": 0, "runs": 0, "failures": [], "skipped": []}
     while token:

@@ -6,8 +6,8 @@ from typing import Any
 from automation.functions.texts import pluralize
 from kn_lambda.api.client import Service
 from kn_lambda.api.connection import connect_service
-from kn_lambda.api.retries import retry_failures
-from kn_lambda.api.transport import build_path, function_path
+from kn_lambda.api.retries import count_failures, retry_failures
+from kn_lambda.api.transport import build_path
 from kn_lambda.deployments import dry_runs
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.function_labels import label_functions
@@ -49,7 +49,7 @@ def retry(args: Namespace, output: Output) -> None:
 def _retry_all(service: Service, args: Namespace, output: Output) -> None:
     """Retry a function's failures after the user confirms their number."""
     name = service.qualify_name(args.all)
-    report = service.request("POST", function_path(name, "retry"), b"", query={"dry_run": "true"}).json()
+    report = count_failures(service, name)
     counted = f"{'' if report['complete'] else 'at least '}{_describe(report, name)}"
     if args.plan:
         _print_report(report, f"{counted} would be retried", output)

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from itertools import chain, islice
 from typing import Any, Final
 
-from kn_lambda.api.retries import retry_failures
+from kn_lambda.api.retries import count_failures, retry_failures
 from kn_lambda.api.transport import Transport, build_path, function_path
 from kn_lambda.sdk.errors import InvalidRequest, InvocationFailed, NotFound, Unavailable, translate_errors
 from kn_lambda.sdk.json_values import encode_json, to_plain
@@ -101,8 +101,7 @@ class SupportMethods:
     @translate_errors()
     def retry_all(self, name: str, *, dry_run: bool = False, stage: str = PRODUCTION) -> dict[str, Any]:
         """Replay a function's dead letters, retry its failed runs that have none, and return a report."""
-        function, query = qualify_name(name, stage), {"dry_run": "true"}
-        report = self._transport.request("POST", function_path(function, "retry"), b"", query=query).json()
+        report = count_failures(self._transport, function := qualify_name(name, stage))
         if not dry_run:
             *_, report = retry_failures(self._transport, function, report["continue"])
         if report["stopped"]:
@@ -128,7 +127,8 @@ class SupportMethods:
     @translate_errors()
     def replay_dead_letter(self, owner: str, id: str, *, stage: str = PRODUCTION) -> None:
         """Send the event of a dead letter to its function again."""
-        selection = _select(owner, stage) | {"ids": [require_string(id)], "count": 1}
+        # The count includes further copies of the event, which are removed with it.
+        selection = _select(owner, stage) | {"ids": [require_string(id)], "count": MAX_PAGE_SIZE}
         for place in _QUEUES:
             body, headers = encode_json(selection | {"place": place}), {"Content-Type": "application/json"}
             report = self._transport.request(

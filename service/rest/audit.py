@@ -6,7 +6,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.errors import InvalidEvent
-from automation.events.field_readers import parse_time
+from automation.events.field_readers import TIME, parse_time
 from automation.events.function_ids import TENANT_ID
 from automation.events.string_formats import Syntax
 from automation.outbox.audit_log import AuditLog
@@ -20,13 +20,10 @@ _MAX_LIMIT: Final = 100
 _PARAMETERS: Final = {
     "user": Syntax("the name of a token or a person", lambda text: 0 < len(text) <= 1000),
     "third_party_id": TENANT_ID,
-    "since": parameters.TIME,
-    "until": parameters.TIME,
+    "since": TIME,
+    "until": TIME,
     "limit": parameters.integer_range(_MAX_LIMIT),
-    "continue": Syntax(
-        "the `continue` token of the previous page",
-        lambda text: len(text) < 300 and text.isascii() and text.isprintable(),
-    ),
+    "continue": parameters.CONTINUE_TOKEN,
 }
 
 

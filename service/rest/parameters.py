@@ -7,7 +7,7 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
 from automation.errors import InvalidEvent
-from automation.events.field_readers import format_value, parse_time
+from automation.events.field_readers import format_value
 from automation.events.function_filter import FunctionFilter
 from automation.events.function_ids import NAME, TENANT_ID
 from automation.events.model import FunctionId
@@ -23,7 +23,10 @@ CORRELATION_ID: Final = Syntax(
 )
 
 BOOLEAN: Final = Syntax("true, false", {"true", "false"}.__contains__)
-TIME: Final = Syntax("a time such as 2026-11-01T00:00:00Z", lambda text: parse_time(text) is not None)
+CONTINUE_TOKEN: Final = Syntax(
+    "the `continue` token of the previous page",
+    lambda text: len(text) < 300 and text.isascii() and text.isprintable(),
+)
 
 MAX_REVISION: Final = 10**9
 _MAX_SHOWN_CHARACTERS: Final = 100

@@ -10,7 +10,7 @@ import datetime
 import json
 import re
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 from urllib.parse import urlencode
@@ -36,6 +36,7 @@ from automation.runs.redaction import redact_response
 from automation.runs.run_texts import ALREADY_RETRIED, retry_obstacle
 from automation.runs.store import MAX_LIMIT, Query
 from service.clients import dead_letter_client
+from service.clients.dead_letter_search import search_dead_letters
 from service.http.cloudevents import STRUCTURED_HEADERS, read
 from service.http.dry_runs import reject_dry_run_body
 from service.http.errors import StateConflict, StillProcessing
@@ -50,6 +51,7 @@ RETRY_SECONDS: Final = 15.0
 """A request starts no further retry after this time, because its sender is waiting."""
 _REPLAY_BATCH: Final = 50
 """A replay locks the queue for all tenants, and takes a tenth of a second for each dead letter."""
+_UNREAD: Final = "the dead-letter queue could not be read in time; retry later"
 _RUNS: Final = "runs"
 _PLACES: Final = (*DeadLetterQueue, _RUNS)
 _INVOKING_TYPES: Final = (f"{TYPE_PREFIX}invoke.", f"{NOTIFI_TYPE_PREFIX}job.start")
@@ -170,10 +172,7 @@ async def retry_all(
     await require_function(function, service.live_status.describe)
     token = _TOKEN.fullmatch(after)
     until_ms, place, cursor = token.groups() if token else (int(time.time() * 1000), _PLACES[0], "")
-    retry = _FunctionRetry(service, request, function, dry_run, int(until_ms), place, cursor)
-    first = retry.token
-    await retry.run()
-    return {**retry.report, "complete": not retry.place, "continue": first if dry_run else retry.token}
+    return await _FunctionRetry(service, request, function, dry_run, int(until_ms), place, cursor).run()
 
 
 @dataclass
@@ -199,7 +198,8 @@ class _FunctionRetry:
     def token(self) -> str | None:
         return f"{self.until_ms}/{self.place}/{self.cursor}" if self.place else None
 
-    async def run(self) -> None:
+    async def run(self) -> RetryAllJson:
+        first_token = self.token
         if not self.dry_run:
             # Dead letters have times in whole seconds. One that fails again must get a later one.
             await asyncio.sleep(min(1, self.until_ms // 1000 + 1 - time.time()))
@@ -215,56 +215,55 @@ class _FunctionRetry:
             if cursor is None:
                 self.place = (*_PLACES, "")[_PLACES.index(self.place) + 1]
             self.cursor = cursor or ""
+        token = first_token if self.dry_run else self.token
+        return {**self.report, "complete": not self.place, "continue": token}
 
     async def _replay_letters(self) -> str | None:
         """Replay a page of dead letters. Return the cursor to continue with, or None at the end."""
         if not self.service.letters.is_enabled:
             return None
+        until = datetime.datetime.fromtimestamp(self.until_ms / 1000, datetime.UTC).isoformat()
         tenant, name = self.function.third_party_id, self.function.parser_id
-        selection = {"place": self.place, "third_party_id": tenant, "parser_id": name}
+        selection = {"place": self.place, "third_party_id": tenant, "parser_id": name, "until": until}
         query = {**selection, "count": MAX_COUNT if self.dry_run else _REPLAY_BATCH, "after": self.cursor}
         page = await self._ask("GET", f"letters?{urlencode(query)}")
         if not page["complete"]:
-            raise DependencyUnavailable("the dead-letter queue could not be read in time; retry later")
-        letters = [letter for letter in page["letters"] if self._is_selected(letter)]
-        run_ids = {
-            letter["id"]: derive_run_id(self.function, letter["source"] or "", letter["event_id"] or "")
-            for letter in letters
-        }
+            raise DependencyUnavailable(_UNREAD)
+        letters = list(filter(_is_failed_invocation, page["letters"]))
+        run_ids = {letter["id"]: self._find_run_id(letter) for letter in letters}
         self.with_letter.update(run_ids.values())
         if self.dry_run:
             self.report["dead_letters"] += len(letters)
-        elif letters and not await self._replay(selection, run_ids, len(letters)):
+        elif letters and not await self._replay(selection, run_ids):
             return self.cursor
         return str(page["next"] or "") or None
 
-    def _is_selected(self, letter: Mapping[str, Any]) -> bool:
-        """Whether a dead letter is a failed invocation. Overflow has not failed, and replays itself."""
-        is_invocation = letter["call"] or (letter["type"] or "").startswith(_INVOKING_TYPES)
-        stored_ms = letter["kept_at"] and milliseconds(datetime.datetime.fromisoformat(letter["kept_at"]))
-        return bool(is_invocation) and not letter["is_overflow"] and (stored_ms or 0) <= self.until_ms
+    def _find_run_id(self, letter: Mapping[str, Any]) -> str:
+        return derive_run_id(self.function, letter["source"] or "", letter["event_id"] or "")
 
-    async def _replay(self, selection: Mapping[str, str], run_ids: Mapping[str, str], count: int) -> bool:
+    async def _replay(self, selection: Mapping[str, str], run_ids: Mapping[str, str]) -> bool:
         """Replay dead letters, given with their runs' IDs. Return whether all of them were attempted."""
-        runs = {run.id: run for run in await self.service.runs.find_all(set(run_ids.values()))}
-        succeeded = {run.id: run for run in runs.values() if run.state == SUCCEEDED}
-        entries = {run.id: _retry_entry(run, self.request.state.holder.name) for run in runs.values()}
-        ids = [letter_id for letter_id, run_id in run_ids.items() if run_id not in succeeded]
-        result = await self._ask("POST", "replay", {**selection, "ids": ids, "count": count})
+        runs = [run for run in await self.service.runs.find_all(set(run_ids.values())) if run.kind == CALL]
+        skipped = {
+            run.id: _describe_problem(run, reason) for run in runs if (reason := _replay_obstacle(run))
+        }
+        entries = {run.id: _retry_entry(run, self.request.state.holder.name) for run in runs}
+        ids = [letter_id for letter_id, run_id in run_ids.items() if run_id not in skipped]
+        # The count leaves room for further copies of these events, which may be on later pages.
+        result = await self._ask("POST", "replay", {**selection, "ids": ids, "count": 4 * _REPLAY_BATCH})
         self.report["dead_letters"] += result["replayed"]
-        replayed = filter(None, (entries.get(run_ids[letter["id"]]) for letter in result["letters"]))
-        await self.service.runs.add_all([entry for entry in replayed if runs[entry.run_id].kind == CALL])
-        is_done = not result["stopped"] and (result["complete"] or result["replayed"] == count)
-        if not is_done and result["replayed"]:
+        replayed = {run_ids[letter["id"]] for letter in result["letters"]}
+        await self.service.runs.add_all([entries[run_id] for run_id in replayed & entries.keys()])
+        stopped = result["stopped"] or (None if result["complete"] else _UNREAD)
+        if stopped and replayed:
             return False
-        self.report["stopped"] = result["stopped"]
+        self.report["stopped"] = stopped
         self.report["failures"] += [
             {"run_id": run_ids[failure["id"]], "event_id": failure["event_id"], "message": failure["error"]}
             for failure in result["failures"]
         ]
-        reason = "it has succeeded since; purge its dead letter"
-        self.report["skipped"] += [_describe_problem(run, reason) for run in succeeded.values()]
-        return not result["stopped"]
+        self.report["skipped"] += skipped.values()
+        return not stopped
 
     async def _ask(self, method: str, target: str, body: object = None) -> Any:
         """Return a response of the dead-letter service. Raises PlatformError."""
@@ -279,34 +278,36 @@ class _FunctionRetry:
         """Retry a page of runs, oldest first. Return the cursor to continue with, or None at the end."""
         tenant, name = self.function.third_party_id, self.function.parser_id
         query = Query(third_party_id=tenant, parser_id=name, limit=MAX_LIMIT, after=self.cursor)
+        if not self.dry_run:  # An earlier request may have left dead letters, and has reported them.
+            letters, _ = await search_dead_letters(self.service.letters, self.request, query)
+            self.with_letter.update(map(self._find_run_id, filter(_is_failed_invocation, letters)))
         page = await self.service.runs.list(query)
         skipped = list[RetryProblemJson]()
-        for run in self._select_runs(page.runs):
+        for run in self.service.data_access(self.request).runs([*filter(self._is_selected, page.runs[::-1])]):
             is_lost = not (run.has_event or run.next_try_at)
             if reason := "its event is not stored" if is_lost else retry_obstacle(run.as_details_json()):
                 skipped.append(_describe_problem(run, reason))
             elif self.dry_run:
                 self.report["runs"] += 1
-            elif time.monotonic() > self.deadline:
-                return self.cursor
             else:
                 try:
                     await self._retry(run)
                 except (StateConflict, FunctionNotReady, InvalidEvent) as error:
                     skipped.append(_describe_problem(run, error.message))
+                    continue
+                if time.monotonic() > self.deadline:  # Checked afterwards, so each request makes progress.
+                    return self.cursor
         self.report["skipped"] += skipped
         return page.after or None
 
-    def _select_runs(self, runs: Sequence[Run]) -> Sequence[Run]:
-        """Return the failed runs, and the invocations whose retry has no result, so that they are named."""
-        return self.service.data_access(self.request).runs(
-            [
-                run
-                for run in reversed(runs)
-                if (run.state == FAILED or (run.state == RESENT and run.kind == CALL and run.has_event))
-                and milliseconds(run.history[-1].at) <= self.until_ms
-                and run.id not in self.with_letter
-            ]
+    def _is_selected(self, run: Run) -> bool:
+        """Whether a run has failed, or is an invocation whose retry has no result, which must be named."""
+        if milliseconds(run.history[-1].at) > self.until_ms:
+            return False
+        if run.kind != CALL:  # The replay of its dead letter is a duplicate, which starts nothing.
+            return run.state == FAILED
+        return run.id not in self.with_letter and (
+            run.state == FAILED or (run.state == RESENT and run.has_event)
         )
 
     async def _retry(self, run: Run) -> None:
@@ -316,6 +317,19 @@ class _FunctionRetry:
             error = reply["result"].get("error")
             message = error.get("message", "") if isinstance(error, dict) else ""
             self.report["failures"].append(_describe_problem(run, f"failed again: {message}"))
+
+
+def _is_failed_invocation(letter: Mapping[str, Any]) -> bool:
+    """Overflow has not failed, and replays itself."""
+    is_invocation = letter["call"] or (letter["type"] or "").startswith(_INVOKING_TYPES)
+    return bool(is_invocation) and not letter["is_overflow"]
+
+
+def _replay_obstacle(run: Run) -> str:
+    """Return why an invocation's dead letter must stay, or "". Its stored event may have been retried."""
+    if run.state == SUCCEEDED:
+        return "it has succeeded since; purge its dead letter"
+    return ALREADY_RETRIED if run.state == RESENT and run.has_event else ""
 
 
 def _describe_problem(run: Run, message: str) -> RetryProblemJson:

@@ -53,16 +53,12 @@ from service.routes.routing import Endpoint
 _ID: Final = re.compile(r"[0-9a-f]{6,16}")
 _PROGRESS_LINES: Final = 200
 """Number of recent log lines that are searched for a run's progress."""
-_CONTINUE_TOKEN: Final = Syntax(
-    "the `continue` token of the previous page",
-    lambda text: len(text) < 300 and text.isascii() and text.isprintable(),
-)
 _TRUE: Final = Syntax("true", lambda text: text == "true")
 LIST_PARAMETERS: Final[Mapping[str, Syntax]] = {
     **PARAMETERS,
     "correlation_id": parameters.CORRELATION_ID,
     "limit": parameters.integer_range(MAX_LIMIT),
-    "continue": _CONTINUE_TOKEN,
+    "continue": parameters.CONTINUE_TOKEN,
     "all": _TRUE,
     "slowest": _TRUE,
     "text": TEXT,

@@ -8,7 +8,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.errors import InvalidEvent
-from automation.events.field_readers import format_value, parse_time
+from automation.events.field_readers import TIME, format_value, parse_time
 from automation.events.function_ids import NAME
 from automation.metering.report import UsageReports
 from automation.secrets.stored_tokens import StoredTokens
@@ -132,7 +132,7 @@ def endpoints(
         return JSONResponse(record.as_json(function.owner))
 
     async def get_usage(request: Request) -> Response:
-        allowed = {"third_party_id": NAME, "since": parameters.TIME, "until": parameters.TIME}
+        allowed = {"third_party_id": NAME, "since": TIME, "until": TIME}
         allowed["by_function"] = parameters.BOOLEAN
         query = parameters.validate(request.query_params, allowed)
         scope = select_tenant(request, query.get("third_party_id", ""))

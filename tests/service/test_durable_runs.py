@@ -181,6 +181,33 @@ async def test_retry_all_resumes_a_run_at_its_failed_step(kn, caller, refunds, r
     await wait_for_state(caller, (await caller.json(f"/runs/{run}"))["retried_as"], "succeeded")
 
 
+async def test_retry_all_does_not_follow_a_retry_that_has_failed(kn, caller, refunds, run, monkeypatch):
+    """Another replica has read the run before its retry."""
+    refunds.handler.bank = ""
+    await kn("runs", "callback", run, "true")
+    await wait_for_state(caller, run, "failed")
+    await caller.post(f"/functions/{REFUNDS}/retry")
+    await wait_for_state(caller, (await caller.json(f"/runs/{run}"))["retried_as"], "failed")
+    monkeypatch.setattr("service.rest.retries._FunctionRetry._is_selected", lambda _, found: found.id == run)
+
+    report = (await caller.post(f"/functions/{REFUNDS}/retry")).json()
+
+    assert (report["runs"], (await caller.json("/runs"))["count"]) == (0, 2)
+
+
+async def test_retry_all_resumes_a_run_that_has_a_dead_letter(kn, caller, refunds, run, monkeypatch):
+    refunds.handler.bank = ""
+    await kn("runs", "callback", run, "true")
+    await wait_for_state(caller, run, "failed")
+
+    async def replay_letters(retry):
+        retry.with_letter.add(run)
+
+    monkeypatch.setattr("service.rest.retries._FunctionRetry._replay_letters", replay_letters)
+
+    assert (await caller.post(f"/functions/{REFUNDS}/retry")).json()["runs"] == 1
+
+
 async def test_cli_fails_callback_and_cancels_run(kn, caller, run):
     assert (await kn("runs", "callback", run, "--fail", "too late"))[0] == Exit.DONE
     failed = await wait_for_state(caller, run, "failed")

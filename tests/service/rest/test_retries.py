@@ -111,6 +111,53 @@ async def test_dead_letter_of_a_run_that_has_succeeded_is_not_replayed(client, w
     assert ([each["event_id"] for each in report["skipped"]], program.sent) == (["e-1"], [])
 
 
+async def test_copies_of_an_event_are_replayed_once(client, program):
+    for number in range(60):  # The copies are on different pages.
+        store_letter(program, f"e-{number}")
+    for name, data in (("copy", {"name": "p1-e-1"}), ("reused", {"name": "other"})):
+        original = json.loads((program.folder / "p1-e-1.json").read_text())
+        copy = {"received": "2026-01-31T13:00:00+00:00", "event": original["event"] | {"data": data}}
+        (program.folder / f"{name}.json").write_text(json.dumps(copy))
+
+    report = (await client.post(ALL)).json()
+
+    sent = sorted(event["data"]["name"] for event in program.sent if event["id"] == "p1-e-1")
+    assert (report["dead_letters"], sent, [*program.folder.glob("*.json")]) == (62, ["other", "p1-e-1"], [])
+
+
+async def test_dead_letter_that_fails_again_after_another_replicas_replay_stays(client, program, monkeypatch):
+    store_letter(program, "e-1")
+    replay = retries._FunctionRetry._replay
+
+    async def overtaken(*arguments):
+        store_letter(program, "e-1", at=datetime.datetime.now(datetime.UTC).isoformat())
+        return await replay(*arguments)
+
+    monkeypatch.setattr(retries._FunctionRetry, "_replay", overtaken)
+    report = (await client.post(ALL)).json()
+
+    assert (report["dead_letters"], report["complete"], program.sent) == (0, True, [])
+
+
+async def test_run_whose_dead_letter_an_earlier_request_left_is_not_called_lost(client, world, program):
+    fail(world, "e-1")
+    store_letter(program, "e-1")
+    token = (await client.post(f"{ALL}?dry_run=true")).json()["continue"].replace("waiting", "runs")
+
+    assert (await client.post(ALL, params={"continue": token})).json()["skipped"] == []
+
+
+async def test_dead_letter_is_not_replayed_while_its_stored_event_is_retried(client, world, program, run):
+    event = run.entry.event
+    store_letter(program, "e-1", invocation=json.dumps({"id": event.id, "source": event.source}))
+    later = run.ended_at + datetime.timedelta(microseconds=1)
+    assert world.parts.runs.claim_retry(run, replace(run.entry, kind=RESENT, at=later))
+
+    report = (await client.post(ALL)).json()
+
+    assert ([each["run_id"] for each in report["skipped"]], program.sent) == ([run.id], [])
+
+
 async def test_request_that_runs_out_of_time_says_how_to_continue(client, program, monkeypatch):
     store_letter(program, "e-1")
     with monkeypatch.context() as patched:
