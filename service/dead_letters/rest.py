@@ -55,6 +55,8 @@ from service.routes.routing import Endpoint
 
 _DEFAULT_LIST_COUNT: Final = 50
 _DEFAULT_REPLAY_COUNT: Final = 10
+_MAX_COPIES: Final = 100
+"""An event that was delivered twice has two dead letters with one ID."""
 _EXAMPLE: Final = '{"count": 10}'
 _BACKLOG_EXAMPLE: Final = '{"function": "acme/echo", "queues": ["lambda-acme-echo"]}'
 _OUTCOMES_EXAMPLE: Final = '{"tenant": "acme", "queue": "lambda-events-dev-backlog-of-outcomes:acme"}'
@@ -97,7 +99,7 @@ def endpoints(
     async def replay_one(request: Request) -> Response:
         fields = await read_object(request, _EXAMPLE)
         parse_query(fields, count=1, also=frozenset(("place", "force")))
-        query = Query(wanted={"letter": request.path_params["letter"]}, count=1)
+        query = Query(ids=frozenset([request.path_params["letter"]]), count=_MAX_COPIES)
         report = await run_replay(request, fields, query)
         if report.denied:
             raise AccessDenied(report.denied[0]["error"])

@@ -9,6 +9,7 @@ from dataclasses import replace
 import pytest
 
 from automation.errors import DependencyUnavailable
+from automation.invocations.start_events import start_event_id
 from automation.runs.record import RESENT, SUCCEEDED
 from components.manifests.function import START_EVENT
 from service.rest import retries
@@ -123,6 +124,14 @@ async def test_copies_of_an_event_are_replayed_once(client, program):
 
     sent = sorted(event["data"]["name"] for event in program.sent if event["id"] == "p1-e-1")
     assert (report["dead_letters"], sent, [*program.folder.glob("*.json")]) == (62, ["other", "p1-e-1"], [])
+
+
+async def test_retry_of_one_run_leaves_no_copy_for_a_second_retry(client, world, program):
+    path = f"{fail(world, 'e-1')}/retry"
+    store_letter(program, "e-1", id=start_event_id(world.function, "network.notifi.acme", "e-1"))
+    (program.folder / "copy.json").write_text((program.folder / "p1-e-1.json").read_text())
+
+    assert ([(await client.post(path)).status_code for _ in "12"], len(program.sent)) == ([200, 409], 1)
 
 
 async def test_dead_letter_that_fails_again_after_another_replicas_replay_stays(client, program, monkeypatch):
