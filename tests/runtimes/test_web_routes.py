@@ -127,6 +127,18 @@ def test_event_status_decides_retry(web, data, status, part, wanted):
     assert (reply.status, section) == (status, wanted)
 
 
+def test_exception_that_a_framework_logs_is_the_invocations_error(shared):
+    web = shared("python", "web", HANDLER="web:parser.app")
+
+    response, reply = web.request("PUT", "/", b"logged"), web.send("logged")
+
+    line = web.wait_for_record(http={"method": "PUT", "path": "/", "status": 500})
+    assert (response.status, line["error"]) == (500, "KeyError: 'price'")
+    assert 'parser.py", line' in line["stack"]
+    assert reply.data["error"]["message"].startswith("EventRefused: KeyError: 'price'; ")
+    assert reply.data["error"]["retryable"] is True
+
+
 def test_runs_lifespan_and_background_tasks(functions):
     web = functions.run("python", "web", HANDLER="web:parser.other")
     web.request("GET", "/background")

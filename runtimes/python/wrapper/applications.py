@@ -13,6 +13,7 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
 from . import wsgi
+from .call_failures import from_exception
 from .clients import UNKNOWN_ADDRESS
 from .context import Context
 from .data_texts import JsonText
@@ -35,13 +36,11 @@ class EventRefused(Exception):
 
     __module__ = "builtins"  # Error messages show only the class name.
 
-    def __init__(self, status: int, body: bytes) -> None:
+    def __init__(self, status: int, body: bytes, cause: BaseException | None = None) -> None:
         body = redact_secrets(body.decode(errors="replace")).encode()
         excerpt = " ".join(body[:_MAX_ERROR_BODY_BYTES].decode(errors="replace").split())
-        super().__init__(
-            f"events and invocations are sent to a web application as POST /, which returned {status}: "
-            f"{excerpt}"
-        )
+        text = f"events and invocations are sent to a web application as POST /, which returned {status}"
+        super().__init__(f"{from_exception(cause).message}; {text}" if cause else f"{text}: {excerpt}")
         self.retryable = status in (408, 429) or status >= 500
 
 
@@ -65,7 +64,7 @@ class Application(Handler):
         def result() -> dict[str, Any] | None:
             if not exchange.ended and not exchange.is_gone():
                 raise RuntimeError("the application returned before completing its response")
-            return None if exchange is data else _result_from_response(exchange)
+            return None if exchange is data else _result_from_response(exchange, context)
 
         running = self.function(exchange)
         return result() if running is None else _await_then(running, result)
@@ -123,9 +122,11 @@ def _request_from_event(data: Any, context: Context) -> Request:
     return Request("POST", "/", headers, body, False)
 
 
-def _result_from_response(exchange: Exchange) -> dict[str, Any]:
+def _result_from_response(exchange: Exchange, context: Context) -> dict[str, Any]:
     """Convert a response to a handler's return value. Raises EventRefused."""
     body, content_type = bytes(exchange.body), exchange.header("content-type")
+    if exchange.status == 500 and context.logged_error:
+        raise EventRefused(exchange.status, body, context.logged_error) from context.logged_error
     if exchange.status >= 400:
         raise EventRefused(exchange.status, body)
     result = {"statusCode": exchange.status}

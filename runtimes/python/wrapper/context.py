@@ -86,6 +86,8 @@ class Context:
     """The spans of the invocation, or None if it is not sampled."""
     requests: "tuple[Outgoing, ...]" = ()
     """The invocation's outbound requests, if they are recorded."""
+    logged_error: BaseException | None = None
+    """The last exception that was logged as an error. Flask and Django log one, and then respond with 500."""
     is_replay_check = False
     """Whether the invocation only replays durable runs, and must publish nothing."""
     is_debugged = False

@@ -160,6 +160,8 @@ class RootHandler(LineHandler):
 
     def emit(self, record: logging.LogRecord) -> None:
         """Write the record, unless its logger does."""
+        if record.exc_info and record.levelno >= logging.ERROR and (context := current_invocation()):
+            context.logged_error = record.exc_info[1]
         if record.name not in own_loggers.NAMES:
             super().emit(record)
 

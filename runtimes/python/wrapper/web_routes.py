@@ -127,6 +127,9 @@ def _complete(app: App, context: Context, exchange: StreamingExchange, outcome: 
         )
     if not failure and status >= 500:
         failure = call_failures.bad_response(f"the response has status {status}")
+        if status == 500 and context.logged_error:
+            cause = call_failures.from_exception(context.logged_error)
+            failure = failure._replace(message=cause.message, stack=cause.stack)
         outcome = outcome._replace(failure=failure)
     http = {"method": request.method, "path": request.path, "status": status}
     app.measure(context, outcome, http)

@@ -3,6 +3,7 @@
 import asyncio
 import itertools
 import json
+import logging
 import time
 from urllib.parse import unquote
 
@@ -22,6 +23,12 @@ def _answer(method, path, query, body, event):
             )
         case "/raise":
             raise RuntimeError("a secret")
+        case "/" if b"logged" in body:
+            try:
+                {}["price"]
+            except KeyError:  # as in Flask and Django
+                logging.getLogger("framework").exception("the view failed")
+            return 500, TEXT, [b"<h1>Internal Server Error</h1>"]
         case "/endless":
             return 200, TEXT, itertools.cycle([b"tick\n", None])
         case "/stream":
