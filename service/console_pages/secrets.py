@@ -21,6 +21,7 @@ from automation.events.string_formats import PLAN_ID
 from automation.secrets import secret_values
 from automation.secrets.function_secrets import secret_name_of
 from automation.secrets.secret_changes import IN_PROGRESS, SecretChange, Status
+from components.manifests.function_variables import RESERVED
 from service.console_pages.function_list import read_summaries
 from service.console_pages.responses import Console, redirect_to
 from service.rest.secrets import owner_from_path, validate_values
@@ -69,6 +70,9 @@ async def store_secret(console: Console, request: Request, page: str) -> Respons
     if not value:
         raise InvalidEvent("value: it is empty; enter one")
     validate_values(values := {key: value.encode()})
+    # The form's key becomes a variable's name. A stored key may be read under another one, with `valueFrom`.
+    if key in RESERVED and key not in await console.secrets.inspect(owner, secret_values.user_keys):
+        raise InvalidEvent(f"key: {key} is reserved by the platform; choose another name")
     change = await console.plan_api.secret_rotation.set_values(
         owner, values, request.state.holder.sender, restart=True, dry_run=False
     )

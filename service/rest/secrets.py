@@ -18,7 +18,6 @@ from automation.secret_rotation import SecretRotation
 from automation.secrets import secret_values
 from automation.secrets.function_secrets import FunctionSecrets, secret_name_of, shared_owner
 from automation.secrets.secret_changes import Restart, SecretChange, SecretChangeStore, Status
-from components.manifests.function_variables import RESERVED
 from service.auth.tenant_scope import select_tenant
 from service.dependencies import ServiceDependencies
 from service.http.errors import NotFound
@@ -143,8 +142,6 @@ def validate_values(values: Mapping[str, bytes]) -> None:
 def _find_problem(key: str, value: bytes) -> str:
     if not VARIABLE_NAME.accepts(key):
         return f"key: {format_value(key)} is not allowed; allowed: {VARIABLE_NAME.allowed}"
-    if key in RESERVED:
-        return f"key: {key} is reserved by the platform; choose another name"
     problem = secret_values.find_problem(value)
     return problem and f"the value of {key} is not allowed: {problem}"
 

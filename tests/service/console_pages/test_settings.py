@@ -153,6 +153,14 @@ async def test_invalid_secret_is_not_repeated(mia, world, fields, problem):
         assert ("s3cret" in page.text, world.secret_storage.values) == (False, {})
 
 
+async def test_reserved_key_that_a_variable_reads_can_be_restored_and_rotated(mia, world):
+    restored = await client_of(world).put(f"/functions/{NIGHTLY}/secrets/PORT", content=b"5432")
+    await mia.post(f"{PAGE}/secrets", data={"key": "PORT", "value": "6432"})
+
+    assert restored.status_code == 200
+    assert world.secret_storage.read(naming.function_secret("acme", "nightly")) == {"PORT": b"6432"}
+
+
 async def test_shared_secret_restarts_its_functions_and_leaves_no_trace(make, logged):
     client = client_for(world := make(Platform), ACME)
     client.follow_redirects = True
