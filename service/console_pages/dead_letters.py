@@ -197,7 +197,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             )
 
         async def perform(request: Request) -> Response:
-            fields = await console.form(request)
+            fields = {**request.query_params, **await console.form(request)}
             key, value = _parse_filter(fields)
             queue = _selected_queue(fields)
             selection: dict[str, object] = {"place": queue, **_select(request, {key: value})}
