@@ -41,7 +41,7 @@ The context bucket, whose objects are deleted after `storageContextDays` (7) unl
 - `{runs,logs}/_budgets/{tenant}`: what a tenant may still store, and the counts of what was dropped.
 - `runs/calls/…`: the invocation history. `runs/{called,called-by-tenant}/…` are its indexes.
 - `runs/signed/{message}/{try}`: responses to signed invocations, for duplicates.
-- `runs/console/{user}/…`: the encrypted results of a user's last forms in the console.
+- `runs/console/{tenant}/{user}/…`: the encrypted results of a user's last forms in the console.
 - `runs/audit/…`: audit events. See `automation/outbox/audit_store.py`.
 - `runs/failing-tasks`: background tasks that keep failing, by replica.
 - `logs/_lines/{tenant}/{parser}/…`: function logs by pod.

@@ -19,7 +19,7 @@ from automation.provenance import chain
 from automation.quotas import stage_expiries
 from automation.runs import dropped_records, invocation_history, record, stored_callbacks, summary_store
 from automation.secrets import secret_changes
-from automation.tenants import held_events
+from automation.tenants import form_results, held_events
 
 _GROUP_SIZE: Final = 1000
 """A tenant can have millions of held events, runs and logs, whose keys would not fit into memory."""
@@ -30,6 +30,7 @@ _TENANT_KEYS: Final = (
     *delayed_events.TENANT_KEYS,
     *dropped_records.TENANT_KEYS,
     *entries.TENANT_KEYS,
+    *form_results.TENANT_KEYS,
     *held_events.TENANT_KEYS,
     *invocation_history.TENANT_KEYS,
     *open_runs.TENANT_KEYS,

@@ -1,6 +1,7 @@
 // Scripts for every page. Without JavaScript, pages are readable but do not update.
 
 const MAX_REFRESH_INTERVAL_MS = 60_000;
+const DOUBLE_CLICK_MS = 5_000;
 
 /** Asks an authenticating proxy to respond with a status code instead of its sign-in page. */
 const FETCH_OPTIONS = { headers: { Accept: "text/html, application/json" }, redirect: "manual" };
@@ -219,6 +220,13 @@ if (user && sessionStorage.getItem("user") !== user) {
   sessionStorage.setItem("user", user);
 }
 document.addEventListener("submit", ({ target }) => target.action.includes("/sign-out") && sessionStorage.clear());
+
+/** Ignore the second click of a double click, which would make the browser drop the first one's response. */
+const submittedAt = new WeakMap();
+document.addEventListener("submit", (event) => {
+  if (event.timeStamp - submittedAt.get(event.target) < DOUBLE_CLICK_MS) event.preventDefault();
+  else submittedAt.set(event.target, event.timeStamp);
+});
 
 /** Discard the drafts of the function whose code was just deployed. */
 const deployed = new URLSearchParams(location.hash.slice(1)).get("deployed");
