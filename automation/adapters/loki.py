@@ -108,16 +108,15 @@ class Loki:
         """See StoredLogSource. Lines logged over a minute before a match are omitted."""
         pods = pod_name_pattern(function, self._get_state)
         since = max(since, self._find_earliest(function, time.time_ns()))
-        if since > until:
-            return
-        times = sorted(line.at for line in self._fetch_page(pods, since, until, PAGE_SIZE, "backward", text))
-        spans = list[tuple[int, int]]()
-        for at in times:
-            span_start = spans.pop()[0] if spans and spans[-1][1] > at - MINUTE else at - MINUTE
-            spans.append((span_start, at))
-        for start, end in reversed(spans):
-            lines = self._fetch_page(pods, max(start, since), end + 1, PAGE_SIZE, "forward")
-            yield max(start, since) + 1, _visible_lines(lines)
+        for matches in self._read_backwards(pods, since, until, text):
+            spans = list[tuple[int, int]]()
+            for at in (line.at for line in matches):
+                span_start = spans.pop()[0] if spans and spans[-1][1] > at - MINUTE else at - MINUTE
+                spans.append((span_start, at))
+            for start, end in reversed(spans):
+                for lines in self._read_backwards(pods, max(start, since), end + 1):
+                    # The matches of the next page may be among the lines before this page's first one.
+                    yield max(lines[0].at, matches[0].at) + 1, _visible_lines(lines)
 
     def close(self) -> None:
         """Release connections."""
@@ -125,6 +124,16 @@ class Loki:
 
     def _find_earliest(self, function: FunctionId, now: int) -> int:
         return max(now - MAX_LOOKBACK, int(self._not_before(function) * 10**9))
+
+    def _read_backwards(self, pods: str, start: int, end: int, text: str = "") -> Iterator[list[PodLine]]:
+        """Yield sorted pages, latest first. Two pages share the lines of one timestamp."""
+        while start < end and (
+            page := sorted(self._fetch_page(pods, start, end, PAGE_SIZE, "backward", text))
+        ):
+            yield page
+            if len(page) < PAGE_SIZE:
+                return
+            end = min(page[0].at + 1, end - 1)
 
     def _fetch_page(
         self, pods: str, start: int, end: int, limit: int, direction: str, text: str = ""

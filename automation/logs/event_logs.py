@@ -24,7 +24,7 @@ from kn_common.system import REAL, System
 SEARCH_TIMEOUT_SECONDS: Final = 15.0
 """Timeout of a search. The lines found until then are returned as a page."""
 MAX_LINES: Final = 2000
-"""Maximum number of lines in a response. The last ones are returned."""
+"""Number of lines in a full page. It has more if they share the timestamp of its first one."""
 
 _MAX_CONCURRENT_SEARCHES: Final = 2
 _MAX_WAITING: Final = 8
@@ -104,12 +104,14 @@ class CorrelatedLogs:
         pods = defaultdict[FunctionId, list[Mapping[str, Any]]](list)
         for pod in self._logs.pods(only) if until > unstored_since else ():
             pods[FunctionId.from_labels(pod)].append(pod)
-        errors = list[PlatformError]()
+        errors, gaps = list[PlatformError](), set[str]()
 
         def read_candidates(function: FunctionId) -> Iterator[tuple[int, Sequence[PodLine]]]:
             """Like `StoredLogSource.search`, with the lines that are not stored yet."""
             for pod in pods.get(function, ()):
-                lines = self._read_pod(pod, max(search.since, unstored_since))
+                lines, has_more = self._read_pod(pod, max(search.since, unstored_since))
+                if has_more:
+                    gaps.add(f"the latest lines of {function} are too many to search yet; try again later")
                 yield until, lines if any(text in line.text for line in lines) else ()
             yield from self._store.search(function, text, search.since, until)
 
@@ -136,16 +138,17 @@ class CorrelatedLogs:
         if errors and not steps:
             raise errors[0]
         notes = [f"some logs could not be read: {error.message}; try again" for error in errors[:1]]
+        notes += sorted(gaps)[:1]
         before = max((unread_before for _, unread_before in results), default=0)
         if before >= end:  # Another page would begin where this one did.
             before, notes = 0, [*notes, "the search of the logs timed out; select a tenant or a function"]
         if len(steps) > MAX_LINES:
             before = max(before, steps[-MAX_LINES].line.at)
-        page = [step for step in steps if step.line.at >= before][-MAX_LINES:]
+        page = [step for step in steps if step.line.at >= before]
         return CorrelatedLines(steps=page, before=before, notes=notes)
 
-    def _read_pod(self, pod: Mapping[str, Any], since: int) -> list[PodLine]:
-        """Return the lines of a pod after a time."""
+    def _read_pod(self, pod: Mapping[str, Any], since: int) -> tuple[list[PodLine], bool]:
+        """Return the lines of a pod after a time, and whether it has more."""
         name, pod_lines = pod["metadata"]["name"], list[PodLine]()
         reader = PodReader(self._logs, name, None, since, self._system, is_plain_text=sends_records(pod))
         for _ in range(_MAX_READS_PER_POD):
@@ -153,4 +156,4 @@ class CorrelatedLogs:
             pod_lines += lines
             if not has_more:
                 break
-        return pod_lines
+        return pod_lines, has_more

@@ -25,7 +25,7 @@ NOT_HANDLED: Final = '"the event was not handled"'
 
 _MAX_RECENT_LINES: Final = 1000
 """Number of a pod's recent lines that are searched for an invocation's lines."""
-_NEVER_ESCAPED: Final = re.compile(r"[\w.:/@#-]+", re.ASCII)
+_NEVER_ESCAPED: Final = re.compile(r'(?:^")?[\w.:/@#-]+(?:"$)?', re.ASCII)
 _WRITE_DELAY: Final = datetime.timedelta(milliseconds=50)
 """How long after its timestamp a runtime may write the line of a successful invocation."""
 
@@ -101,7 +101,7 @@ def correlated(lines: Iterable[PodLine], correlation_id: str, event_id: str = ""
         if has_event and (not correlation_id or pattern.search(line.text)):
             record = json_record(line.text)
             if is_duration(_invocation_fields(record).get("duration_ms")):
-                matches |= dict.fromkeys(recent.of_invocation(line, record))
+                matches |= dict.fromkeys(recent.of_invocation(line, record, _MAX_RECENT_LINES))
             matches[line] = None
         recent.append(line)
     return sorted(matches, key=lambda line: (line.at, line.pod))
@@ -114,8 +114,11 @@ def event_of(text: str) -> Mapping[str, Any]:
 
 
 def unescaped_part(event_id: str) -> str:
-    """Return a text that every line with an event's ID contains, however its runtime escapes JSON."""
-    return max(_NEVER_ESCAPED.findall(event_id), key=len, default='"cloudevent"')
+    """Return a text that every line with an event's ID contains, however its runtime escapes JSON.
+
+    It includes the quotes where it can, because an ID such as `17` is a part of most lines.
+    """
+    return max(_NEVER_ESCAPED.findall(f'"{event_id}"'), key=len, default='"cloudevent"')
 
 
 def is_uncertain(text: str, correlation_id: str = "") -> bool:

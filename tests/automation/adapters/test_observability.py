@@ -103,6 +103,18 @@ def test_tail_and_search_with_context(loki_with):
     assert [[line.text for line in piece] for _, piece in pieces] == [["c", "d order-42", "e order-42"]]
 
 
+def test_search_reads_beyond_one_page_of_matches_and_of_context(loki_with, monkeypatch):
+    monkeypatch.setattr("automation.adapters.loki.PAGE_SIZE", 3)
+    texts = [f"{number} order-42" if number % 5 == 4 else str(number) for number in range(25)]
+    source = loki_with([(MINUTE + number, POD, text) for number, text in enumerate(texts)])
+
+    pieces = list(source.search(FUNCTION, "order-42", 0, HOUR))
+
+    assert {line.text for _, piece in pieces for line in piece} == set(texts)
+    for index, (before, _) in enumerate(pieces):
+        assert all(line.at < before for _, later in pieces[index + 1 :] for line in later)
+
+
 @cases(("ops:pass:word\n", "Basic b3BzOnBhc3M6d29yZA=="), ("glsa_1\n", "Bearer glsa_1"))
 def test_sends_loki_credentials_and_reports_errors(login, sent, loki_with, server, tmp_path):
     (tmp_path / "login").write_text(login)

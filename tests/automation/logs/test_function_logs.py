@@ -343,6 +343,31 @@ async def test_pages_of_a_search_keep_an_invocation_whole(pods, kept, monkeypatc
     assert pages == [["step 0", "step 1"], ["step 2", handled()]]
 
 
+async def test_pages_of_a_search_lose_no_lines_of_one_timestamp(pods, kept, monkeypatch):
+    first = line(MINUTE, "")
+    kept.put(ORDERS, [first._replace(text=f"order-42 {number}") for number in range(3)])
+    monkeypatch.setattr(event_logs, "MAX_LINES", 2)
+    logs = CorrelatedLogs(pods, kept, Mock())
+
+    pages = await read_all_pages(logs, functions=FunctionFilter(**vars(ORDERS)), correlation_id="order-42")
+
+    assert [text for page in pages for text in page] == [f"order-42 {number}" for number in range(3)]
+
+
+async def test_search_returns_all_that_an_invocation_printed(find, kept):
+    end = line(MINUTE, handled())
+    kept.put(
+        ORDERS, [*(end._replace(at=end.at - 300 + step, text=f"step {step}") for step in range(300)), end]
+    )
+    assert len((await find())[0]) == 301
+
+
+async def test_search_of_a_pod_that_was_read_in_part_is_incomplete(find, pods, monkeypatch):
+    pods.write("pod-a", int(time.time()) - 5 - START_EPOCH, "order-42", function=ORDERS)
+    monkeypatch.setattr(event_logs.PodReader, "read", lambda *_: ([], True))
+    assert await find() == ([], False)
+
+
 async def test_search_that_runs_out_of_time_continues_on_the_next_page(pods, kept):
     texts = [f"order-42 {minutes}" for minutes in (50, 40, 30, 20, 10)]
     for text in texts:
