@@ -74,6 +74,8 @@ IDLE_TIMEOUT_SECONDS: Final = 2.0
 _MAX_PREFETCH: Final = 65_535
 """Prefetch count. This is AMQP's maximum, and exceeds the queue's capacity."""
 _RETRY_SECONDS: Final = 0.2
+_TURN_SECONDS: Final = 2.5 * _RETRY_SECONDS
+"""A session that takes longer leaves the lock to the waiters for this long."""
 _MAX_PROPERTIES_BYTES: Final = 128 * 1024 - 20
 """The properties must fit in one frame, after the frame's and the header's own fields."""
 
@@ -202,20 +204,27 @@ class RabbitmqSessions:
     def __init__(self, settings: RabbitmqSettings, scan_seconds: float = SCAN_TIMEOUT_SECONDS) -> None:
         self._settings = settings
         self._scan_seconds = scan_seconds
+        self._next_turn_at = 0.0
+        """Waiters poll for the lock, so a caller that asks again at once would keep them out."""
         amqp_decoding.install()
 
     @asynccontextmanager
     async def open(self, place: DeadLetterQueue) -> AsyncIterator[QueueSession]:
         queue = self._settings.poison_queue if place is DeadLetterQueue.POISON else self._settings.queue
+        clock = asyncio.get_running_loop().time
+        await asyncio.sleep(max(0, self._next_turn_at - clock()))
         try:
             connection = await connect(self._settings.server)
         except AMQP_ERRORS as error:
             raise DeadLetterStoreUnavailable("RabbitMQ is unreachable") from error
         try:
             await self._lock(connection)
+            locked_at = clock()
             session = RabbitmqSession(connection, self._settings, queue, self._scan_seconds)
             yield session
             await session.requeue_remaining()
+            if clock() - locked_at > _TURN_SECONDS:
+                self._next_turn_at = clock() + _TURN_SECONDS
         except AMQP_ERRORS as error:
             raise DeadLetterStoreUnavailable(
                 "RabbitMQ request failed; unacknowledged dead letters were requeued"
