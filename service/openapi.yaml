@@ -295,7 +295,7 @@ paths:
 
         - `third_party_id`, `stage`, `parser_id`, `event_id` and `text`: as for `GET /runs`.
         - `filter`: comma-separated `key=value` pairs. The keys are `category`, `cause`, `reason`, `type`, `source`, `third_party`, `id`, `letter` and `run`.
-          A trailing `*` matches any suffix.
+          A trailing `*` matches any suffix. `id` is that of `internal_event`, if there is one. `type` and `source` match both events.
         - `maxAge`, `minAge`: time since the event was dead-lettered, such as `90s`, `30m`, `24h` or `7d`.
         - `until`: the latest time at which it was dead-lettered.
         - `count`: maximum number of dead letters. The default is 50 for a list, 10 for a replay and 1000 for a purge.

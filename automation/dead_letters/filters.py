@@ -8,8 +8,8 @@
   until                              the latest time at which a dead letter was stored
 
 Filter keys: category (or class), reason, cause, type, source, third_party, tenant (the exact tenant ID,
-which may name a stage), id (the event ID), letter (the dead letter's ID) and run. `type`, `source` and `id`
-match the sender's event and the internal one. A value that ends in `*` matches a prefix.
+which may name a stage), id (of the stored event, which is unique to a subscriber), letter (the dead letter's
+ID) and run. `type` and `source` also match the sender's event. A value that ends in `*` matches a prefix.
 """
 
 import datetime
@@ -39,7 +39,7 @@ _FILTER_KEYS: Final[Mapping[str, Callable[[DeadLetterInfo], Iterable[str]]]] = {
     "source": lambda kept: [kept.attributes.get("source", ""), kept.event["source"]],
     "third_party": lambda kept: [kept.third_party],
     "tenant": lambda kept: [kept.owner],
-    "id": lambda kept: [kept.attributes.get("id", ""), kept.event["id"]],
+    "id": lambda kept: [kept.attributes.get("id", "")],
     "letter": lambda kept: [kept.id],
     "run": lambda kept: [call["run_id"]] if (call := kept.call) else [],
 }

@@ -13,7 +13,7 @@ from typing import Any
 from automation.events.model import FunctionId
 from automation.logs.event_logs import CorrelatedLine
 from automation.logs.invocation_lines import event_of, invocation_end_record
-from automation.logs.lines import PodLine, parse_message, timestamp_of
+from automation.logs.lines import PodLine, invocation_of, parse_message, timestamp_of
 from automation.runs.record import (
     CALL,
     FAILED,
@@ -40,11 +40,12 @@ class Delivery:
 def split_log(steps: Sequence[CorrelatedLine], event_id: str) -> dict[str, tuple[list[Entry], list[PodLine]]]:
     """Return the finished attempts and the lines in an event's log, by run ID."""
     logs = defaultdict[str, tuple[list[Entry], list[PodLine]]](lambda: ([], []))
-    sources = dict[FunctionId, str]()
+    sources = dict[tuple[str, str], str]()  # By pod and invocation, since two senders may use one ID.
     for function, line in reversed(steps):  # A printed line precedes the one that names its event.
+        writer = line.pod, invocation_of(line.text)
         if (event := event_of(line.text)).get("id") == event_id:
-            sources[function] = str(event.get("source", ""))
-        attempts, lines = logs[run_id(function, sources.get(function, ""), event_id)]
+            sources[writer] = sources[line.pod, ""] = str(event.get("source", ""))
+        attempts, lines = logs[run_id(function, sources.get(writer, ""), event_id)]
         lines.append(line)
         if event.get("id") == event_id and (record := invocation_end_record(line)):
             attempts.append(_read_attempt(function, line, record))
@@ -66,15 +67,14 @@ def combine(records: Iterable[Run], logs: Mapping[str, tuple[list[Entry], list[P
 
 
 def _merge(runs: Sequence[Run]) -> Run:
-    """Complete the first run with what the others know."""
+    """Complete the first run with what the others know. The latest record decides its state."""
     run = runs[0]
     if run.kind != CALL:  # Its record is complete, and its handler's return does not end it.
         return run
     for other in runs[1:]:
         run = replace(run.completed_by(other), attempts=max(run.attempts, other.attempts))
-        if other.state == SUCCEEDED and other.ended_at > run.ended_at:
-            run = replace(run, state=SUCCEEDED, ended_at=other.ended_at, next_try_at=None)
-            run = replace(run, history=(*run.history, other.entry))
+        if other.state != run.state and other.ended_at > run.history[-1].at:
+            run = replace(other.completed_by(run), id=run.id, began_at=run.began_at, attempts=run.attempts)
         elif other.state == run.state == FAILED and not run.entry.stack:
             entry = replace(run.entry, stack=other.entry.stack, code=run.entry.code or other.entry.code)
             run = replace(run, entry=replace(entry, revision=entry.revision or other.entry.revision))

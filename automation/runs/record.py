@@ -354,6 +354,11 @@ class Run:
         return max((entry.at for entry in self.history if entry.index_keys), default=self.ended_at)
 
     @property
+    def rerun_id(self) -> str:
+        """The ID that the next durable run of its event has, if there is one."""
+        return run_id(self.function, rerun_source(self.entry.event.source, self.id), self.entry.event.id)
+
+    @property
     def is_dismissible(self) -> bool:
         """Whether it is a failed invocation that the Broker will not retry."""
         return self.kind == CALL and self.state == FAILED and self.next_try_at is None

@@ -6,7 +6,7 @@ import heapq
 import logging
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from itertools import filterfalse, islice, takewhile
 from typing import Final
@@ -51,7 +51,7 @@ _SAMPLE_INTERVAL: Final = datetime.timedelta(hours=1)
 _ENTRY_INODES: Final = 3
 _INDEX_KEY_INODES: Final = 5
 """On a file system, each `/` in a key is a folder."""
-_OLDER_RUNS: Final = "an old run from a rare source may be missing; to read all, search the runs for this ID"
+_OLDER_RUNS: Final = "older runs from a rare source may be missing; to read all, search the runs for this ID"
 _LOG: Final = logging.getLogger(__name__)
 
 
@@ -226,14 +226,11 @@ class RunStore:
             ids |= {record.run_id(run.function, run.entry.event.sent_source, event_id) for run in sample}
         runs = {run.id: run for run in sample if run.entry.event.id == event_id}
         runs |= {run.id: run for run in self.find_all(ids - runs.keys())}
-        # The retries of a durable run have its correlation ID.
-        for correlation_id in {
-            run.entry.correlation_id for run in runs.values() if run.kind == record.DURABLE
-        }:
-            related = self.page(replace(query, correlation_id=correlation_id, limit=MAX_LIMIT)).runs
-            runs |= {run.id: run for run in related if run.entry.event.id == event_id}
-        is_certain = not scan.cut_after and (runs or len(sample) == len(indexed))
-        return Page(runs=tuple(runs.values()), notes=() if is_certain else (_OLDER_RUNS,))
+        for run in [run for run in runs.values() if run.kind == record.DURABLE]:
+            while run.rerun_id not in runs and (retry := self.find(run.rerun_id)):
+                run = runs[retry.id] = retry
+        has_read_all = not scan.cut_after and len(sample) == len(indexed)
+        return Page(runs=tuple(runs.values()), notes=() if has_read_all else (_OLDER_RUNS,))
 
     def dismiss(self, ids: Iterable[str], by: str) -> int:
         """Mark the failed invocations among these runs as cancelled, and return their number."""

@@ -215,12 +215,13 @@ def _confirm_selection(
     count = min(total, limit)
     if count:
         letters = "1 dead letter" if count == 1 else f"{count} dead letters"
-        cause_suffix = f" with cause {args.cause}" if args.cause else ""
+        letters += f" with event ID {sanitize(args.event)}" if args.event else ""
+        letters += f" with cause {args.cause}" if args.cause else ""
         if _names_function(args):
             scope = _describe_scope(service.qualify_name(args.letter))
         else:
             scope = "" if args.letter else _describe_scope(select_scope(args, service.settings))
-        confirm(question.format(letters + cause_suffix) + scope, args, output)
+        confirm(question.format(letters) + scope, args, output)
     if total > count:
         remedy = "add --all" if limit == _MAX_BATCH else "run it again"
         output.warn(f"one command handles only {count} of the {total} dead letters; {remedy} for the rest")
@@ -249,7 +250,7 @@ def _listed_tenant(service: Service) -> str:
 
 def _describe_scope(target: str) -> str:
     if "/" in target:
-        return f" of {stages.format_name(target)}"
+        return f" for {stages.format_name(target)}"
     return f" in {describe_target(target) if target else _EVERYTHING}"
 
 

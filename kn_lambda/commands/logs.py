@@ -29,7 +29,7 @@ def logs(args: Namespace, output: Output) -> None:
             "logs --help",
         )
     with connect_service(args) as service:
-        if args.correlation or args.event:
+        if args.correlation or args.event_id:
             _print_search(service, args, since, output)
             return
         if args.everywhere:
@@ -71,12 +71,12 @@ def _print_search(service: Service, args: Namespace, since: int | None, output: 
     """Print the lines of an event or a correlation ID, from all selected functions."""
     if args.follow or args.tail or args.revision:
         raise CommandError(
-            f"{'--event' if args.event else '--correlation'} cannot be combined with --follow, --tail or "
+            f"{'--event' if args.event_id else '--correlation'} cannot be combined with --follow, --tail or "
             "--revision; use --since or --grep",
             Exit.USAGE_ERROR,
             "logs --help",
         )
-    query: dict[str, object] = {"correlation_id": args.correlation, "event_id": args.event, "since": since}
+    query: dict[str, object] = {"correlation_id": args.correlation, "event_id": args.event_id, "since": since}
     query |= (
         ids_of(service.qualify_name(args.name))
         if args.name
@@ -97,7 +97,7 @@ def _print_search(service: Service, args: Namespace, since: int | None, output: 
     if any(line.get("uncertain") for _, line in lines):
         output.info(UNCERTAIN_NOTE)
     if not lines:
-        wanted = f"event ID {args.event}" if args.event else f"correlation ID {args.correlation}"
+        wanted = f"event ID {args.event_id}" if args.event_id else f"correlation ID {args.correlation}"
         with_text = f" containing {args.grep}" if args.grep else ""
         output.info(sanitize(f"no logs with {wanted}{with_text} in the last {args.since or 'hour'}"))
         output.info("  to search further back, use --since 12h")

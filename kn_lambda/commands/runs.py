@@ -21,7 +21,7 @@ from kn_lambda.terminal.event_data import read_data
 from kn_lambda.terminal.flags import parse_duration
 from kn_lambda.terminal.function_labels import add_stage_column, label_functions
 from kn_lambda.terminal.output import Output, sanitize, table
-from kn_lambda.views.event_status import print_event
+from kn_lambda.views.event_status import print_event, print_notes
 from kn_lambda.views.run_formatting import (
     ACTIVE_STATES,
     RUN_CHARACTERS,
@@ -150,6 +150,7 @@ def show(args: Namespace, output: Output) -> None:
                 print_event(event, output)
                 return
             if not (run := _find_by_event_prefix(service, args.run)):
+                print_notes(event, output)
                 message = f"no run has this ID or unique prefix; if it is an event's ID, {event['message']}"
                 raise CommandError(message, Exit.UNKNOWN, "runs ls")
         trace = _fetch_trace(service, run, output)

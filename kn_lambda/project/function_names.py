@@ -177,7 +177,7 @@ def fill_default_name(args: Namespace) -> None:
     values, tenant = vars(args), vars(args).get("third_party") or ""
     for name in ("name", "build", "all"):
         if values.get(name, "") is None:
-            spans_functions = any(map(values.get, ("correlation", "shared", "everywhere")))
+            spans_functions = any(map(values.get, ("correlation", "event_id", "shared", "everywhere")))
             spans_functions = spans_functions or values.get("release") is not None
             values[name] = "" if spans_functions else _require_function_name(Path.cwd(), tenant)
     first = str(values.get("name") or "")

@@ -342,7 +342,12 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             "print the lines of all functions for this correlation ID; --since defaults to 1h",
             "ID",
         ),
-        _flag("--event", "like --correlation, for the invocations of the event with this ID", "ID"),
+        _flag(
+            "--event",
+            "like --correlation, for the invocations of the event with this ID",
+            "ID",
+            dest="event_id",
+        ),
     ),
     "build ls": (
         _positional("name", f"the function, {_NAME_FORMAT} (default: all functions)", default=""),

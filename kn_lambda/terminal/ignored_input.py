@@ -8,7 +8,7 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.flags import list_options
 
 _TARGET_FLAGS: Final = (
-    *("--stage", "--tenant", "--outcomes", "--name"),
+    *("--stage", "--tenant", "--outcomes", "--name", "--event", "--cause"),
     *("--context", "--server", "--kube-context", "--namespace"),
 )
 _UNREPORTED_FLAGS: Final = ("--ttl", "--reason")

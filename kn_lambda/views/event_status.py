@@ -31,10 +31,15 @@ def print_event(event: EventStatusJson, output: Output) -> None:
     output.result(event, "\n".join(lines), [run for each in deliveries if (run := each["run_id"])])
     if deliveries:
         output.info(sanitize(event["message"]))
-    for note in event["notes"]:
-        output.info(f"  {sanitize(note).replace('`since`', '--since')}")
+    print_notes(event, output)
     if failed := [run for each in deliveries if each["state"] != "succeeded" and (run := each["run_id"])]:
         output.info(f"  next: kn-lambda runs show {failed[-1][:RUN_CHARACTERS]}")
+
+
+def print_notes(event: EventStatusJson, output: Output) -> None:
+    """Print what was not searched."""
+    for note in event["notes"]:
+        output.info(f"  {sanitize(note).replace('`since`', '--since')}")
 
 
 def _build_row(delivery: DeliveryJson, output: Output) -> tuple[object, ...]:

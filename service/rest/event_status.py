@@ -2,6 +2,7 @@
 
 import asyncio
 import datetime
+import time
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -28,11 +29,8 @@ from service.routes.routing import Endpoint
 
 _LOG_MARGIN: Final = datetime.timedelta(minutes=10)
 """How far around an event's records the logs are searched, for the functions that have no record."""
-_UNKNOWN: Final = (
-    "the platform has no record of this event: it may still be waiting for delivery, its record and log may "
-    "have expired, or no function has received it"
-)
-_UNLISTED: Final = "others may still be waiting for it, or their record and log may have expired"
+_GAPS: Final = "it may still be waiting for delivery or running, or its record and log may have expired"
+_UNKNOWN: Final = f"the platform has no record of this event: {_GAPS}, or no function has received it"
 
 
 def endpoints(service: RunDependencies) -> list[Endpoint]:
@@ -62,6 +60,7 @@ async def describe_event(
         search_dead_letters(service.letters, request, functions, event_id=event_id),
     )
     others = [*(run_of_letter(letter) for letter in letters if letter.get("call")), *invocations.runs]
+    now = time.time_ns()
     search = _build_search(functions, event_id, [*stored.runs, *others], since)
     try:
         log = await access.search_logs(search)
@@ -75,10 +74,11 @@ async def describe_event(
     notes = [*stored.notes, *invocations.notes, *letter_notes, *log.notes]
     if log.before:
         notes.append("earlier log lines are omitted; to read them, search the logs for this event's ID")
-    if not deliveries and not since:
-        notes.append("only the logs of the last hour were searched; to search further back, set `since`")
+    if not since and (not deliveries or search.until < now):
+        period = "around the time of its records" if stored.runs or others else "of the last hour"
+        notes.append(f"only the logs {period} were searched; to search more, set `since`")
     count = len({delivery.run.function for delivery in deliveries})
-    message = f"the event was sent to {pluralize(count, 'function')}; {_UNLISTED}"
+    message = f"the event was sent to {pluralize(count, 'function')}; for any other subscriber, {_GAPS}"
     if not deliveries:
         message = "the event is in the dead-letter queue" if letters else _UNKNOWN
     return {
@@ -97,7 +97,7 @@ def _build_search(functions: FunctionFilter, event_id: str, runs: Sequence[Run],
     if runs and not seconds:
         since = min(run.began_at for run in runs) - _LOG_MARGIN
         is_open = any(run.state == RUNNING or (run.kind, run.state) == (CALL, RESENT) for run in runs)
-        until = now if is_open else max(run.ended_at for run in runs) + _LOG_MARGIN
+        until = now if is_open else max(run.history[-1].at for run in runs) + _LOG_MARGIN
     return LogSearch(
         functions=functions,
         event_id=event_id,

@@ -233,9 +233,11 @@ async def get_requested_run(service: RunDependencies, request: Request) -> Run:
 
 async def _find_undelivered(service: RunDependencies, request: Request, prefix: str) -> Run | None:
     """Return the run of an event that has only a dead letter, unless the prefix is ambiguous."""
-    letters, _ = await search_dead_letters(
+    letters, notes = await search_dead_letters(
         service.letters, request, FunctionFilter(), filter=f"run={prefix}*"
     )
+    if notes and not letters:
+        raise NotFound(f"run not found among the recorded runs; {notes[0]}")
     runs = {run.id: run for run in map(run_of_letter, letters)}
     return runs.popitem()[1] if len(runs) == 1 else None
 

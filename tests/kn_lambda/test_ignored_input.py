@@ -138,6 +138,8 @@ def test_tenant_flag_restricts_pending_plans(cli):
 
 
 @cases(
+    ("dlq purge --yes --event ''", "--event is empty; check for an unset shell variable\n"),
+    ("dlq purge --yes --cause ''", "--cause is empty; check for an unset shell variable\n"),
     ("dlq purge --yes --tenant ''", "--tenant is empty; check for an unset shell variable\n"),
     (
         "delete a shop/b --tenant acme",

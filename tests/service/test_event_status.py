@@ -4,6 +4,7 @@ import base64
 import datetime
 import json
 import time
+from dataclasses import replace
 
 import pytest
 from starlette.responses import Response
@@ -14,7 +15,16 @@ from automation.events.model import FunctionId
 from automation.invocations.start_events import start_event_id
 from automation.logs.lines import SECOND, PodLine
 from automation.runs import search
-from automation.runs.record import REQUESTED, Entry, TriggeringEvent
+from automation.runs.record import (
+    CANCELLED,
+    REQUESTED,
+    RESENT,
+    STARTED,
+    SUCCEEDED,
+    Entry,
+    TriggeringEvent,
+    rerun_source,
+)
 from components.manifests.function import START_EVENT, start_source
 from tests.automation.tables import cases
 from tests.service.dead_letter_helpers import running_dead_letter_service
@@ -131,9 +141,87 @@ async def test_old_run_is_found_without_reading_the_others(world, client, monkey
     read, find = [], world.parts.runs.find
     monkeypatch.setattr(world.parts.runs, "find", lambda run: read.append(run) or find(run))
 
-    (found,) = (await ask(client, "/event-status", third_party_id="shop", event_id="e-0"))["functions"]
+    status = await ask(client, "/event-status", third_party_id="shop", event_id="e-0")
 
-    assert (found["run_id"], len(read)) == (oldest, 31)
+    assert ([found["run_id"] for found in status["functions"]], len(read)) == ([oldest], 31)
+    senders, logs = status["notes"]
+    assert ("search the runs for this ID" in senders, "set `since`" in logs) == (True, True)
+
+
+@cases(RESENT, CANCELLED, SUCCEEDED)
+async def test_later_dead_letter_outdates_a_stored_run(kind, world, client):
+    run = world.parts.runs.find(world.fail_call(PRICES, 1, revision=1, minutes_ago=5))
+    world.parts.runs.add([replace(run.entry, kind=kind, at=run.entry.at + datetime.timedelta(minutes=1))])
+    dead_letter(world, PRICES, "e-1")
+
+    (found,) = (await ask(client, "/event-status", event_id="e-1"))["functions"]
+
+    assert (found["state"], found["error"]["message"], found["run_id"]) == (
+        "failed",
+        "KeyError: 'iban'",
+        run.id,
+    )
+
+
+async def test_two_senders_of_one_id_keep_their_own_lines(world, client):
+    def end(source):
+        invocation = {"invocation": {"id": source, "duration_ms": 50}, "logger": "wrapper", "level": "info"}
+        event = {"id": "7", "source": source, "type": "order.created"}
+        return json.dumps({"message": "the event was handled", "cloudevent": event, **invocation})
+
+    texts = [f"for {name} kn_invocation={name}" for name in ("shop", "erp", "third")] + [
+        end("shop"),
+        end("erp"),
+    ]
+    at = time.time_ns() - 5 * SECOND
+    world.parts.bucket_logs.put(PRICES, [PodLine(at + i, "pod", 1, text) for i, text in enumerate(texts)])
+
+    found = (await ask(client, "/event-status", event_id="7"))["functions"]
+
+    printed = {each["event"]["source"]: [line["text"] for line in each["lines"][:-1]] for each in found}
+    assert printed == {"shop": ["for shop"], "erp": ["for erp"]}
+
+
+@cases("7", '"7"', "é", "a\\b", " 7 ", "x" * 4096, "é" * 4096)
+async def test_any_id_is_found_in_the_log(event_id, world, client):
+    log_invocation(world, PRICES, event_id, "printed")
+
+    status = await ask(client, "/event-status", event_id=event_id)
+
+    assert ([len(each["lines"]) for each in status["functions"]], status["notes"]) == ([2], [])
+
+
+async def test_filter_by_id_never_selects_the_copies_of_other_subscribers(world, client):
+    for function in (PRICES, HELLO):
+        dead_letter(world, function, "block-17")
+
+    assert (await ask(client, "/api/dlq/letters", filter="id=block-17,source=shop"))["count"] == 0
+    own = await ask(client, "/api/dlq/letters", filter=f"id={start_event_id(PRICES, 'shop', 'block-17')}")
+    assert own["count"] == 1
+
+
+async def test_run_is_not_denied_while_dead_letters_cannot_be_read(world, client, terminal):
+    world.letters.app = Response(status_code=503)
+
+    assert "dead letters were not searched" in (await client.get("/runs/19000000")).text
+    assert "dead letters were not searched" in (await (await terminal(world))("runs", "show", "19000000"))[2]
+
+
+async def test_all_retries_of_an_old_durable_run_are_found(world, client):
+    at, source, runs = datetime.datetime.now(datetime.UTC) - datetime.timedelta(hours=1), "shop", set()
+    for number in range(3):
+        event = TriggeringEvent(id="old", source=source, type="order.created")
+        entry = Entry(kind=STARTED, function=PRICES, event=event, at=at, is_durable=True)
+        world.parts.runs.add(
+            [entry, replace(entry, kind=CANCELLED, at=at + datetime.timedelta(seconds=number + 1))]
+        )
+        source, runs = rerun_source(source, entry.run_id), {*runs, entry.run_id}
+    for order in range(110):
+        world.fail_call(PRICES, order, revision=1, minutes_ago=1, kept=False)
+
+    assert {
+        run["run_id"] for run in (await ask(client, "/event-status", event_id="old"))["functions"]
+    } == runs
 
 
 async def test_overflow_is_waiting_and_a_later_success_wins(world, client, monkeypatch):
@@ -241,13 +329,15 @@ async def test_search_reads_on_until_it_finds_and_says_where_it_stopped(world, c
     assert (first["runs"], [run["id"] for run in second["runs"]], second["continue"]) == ([], [oldest], None)
 
 
-async def test_search_finds_the_data_of_a_job(world, client):
+async def test_job_is_found_by_its_data_and_its_event(world, client, terminal):
     event = TriggeringEvent(id="j-1", source="shop", type="job.start")
     entry = Entry(kind=REQUESTED, function=PRICES, event=event, at=datetime.datetime.now(datetime.UTC))
     world.parts.runs.add([entry], json.dumps({"data": {"payload": {"city": "Zürich"}}}).encode())
 
     assert [run["id"] for run in (await ask(client, "/runs", text="zürich"))["runs"]] == [entry.run_id]
     assert (await ask(client, "/runs", text="payload"))["runs"] == []
+    row = (await (await terminal(world))("runs", "show", "j-1"))[1].splitlines()[1].split()
+    assert (row[:2], entry.run_id[:8] in row) == (["shop/prices", "waiting"], True)
 
 
 async def test_search_names_what_it_could_not_read(world, client, monkeypatch):
@@ -261,6 +351,15 @@ async def test_search_names_what_it_could_not_read(world, client, monkeypatch):
         assert ("select a tenant or a function" in functions, "try again" in letters) == (True, True)
 
 
+async def test_logs_of_an_event_need_no_function(world, terminal):
+    for function in (PRICES, LABELS):
+        log_invocation(world, function, "e-1", f"printed by {function.parser_id}")
+
+    _, output, _ = await (await terminal(world))("logs", "--event", "e-1")
+
+    assert ("printed by prices" in output, "printed by labels" in output) == (True, True)
+
+
 async def test_dlq_commands_select_a_function_and_an_event(world, terminal):
     for function, event_id in ((PRICES, "e-1"), (PRICES, "e-2"), (PRICES, "e-3"), (LABELS, "e-1")):
         dead_letter(world, function, event_id)
@@ -268,6 +367,8 @@ async def test_dlq_commands_select_a_function_and_an_event(world, terminal):
 
     _, output, hint = await kn("dlq", "ls", "shop/prices", "--limit", "2")
     assert (output.count("KeyError: 'iban'"), "--limit 3" in hint) == (2, True)
+    unconfirmed = (await kn("dlq", "purge", "shop/prices", "--event", "e-1", "--no-input"))[2]
+    assert "1 dead letter with event ID e-1 for shop/prices" in unconfirmed
     assert (await kn("dlq", "replay", "shop/prices", "--event", "e-1", "--yes"))[0] == 0
 
     left = json.loads((await kn("dlq", "ls", "-o", "json"))[1])
