@@ -1,6 +1,8 @@
 """What the guides promise about the lifecycle of functions. This module imports nothing from the platform.
 
 Each rule names its page in docs/. The model knows nothing about events, records or Kubernetes objects.
+It omits the steps of durable runs, Job runs, the expiry of approvals and stages, a restart that fails, and
+images that are missing from the registry. Its functions are Python handlers without `minReplicas`.
 """
 
 import copy
