@@ -60,8 +60,11 @@ async def describe_event(
         search_dead_letters(service.letters, request, functions, event_id=event_id),
     )
     others = [*(run_of_letter(letter) for letter in letters if letter.get("call")), *invocations.runs]
-    now = time.time_ns()
-    search = _build_search(functions, event_id, [*stored.runs, *others], since)
+    known, now = [*stored.runs, *others], time.time_ns()
+    start, end = now - (since or DEFAULT_SINCE_SECONDS) * SECOND, now
+    if known and not since:
+        start, end = _find_period(known, now)
+    search = LogSearch(functions=functions, event_id=event_id, since=start, until=end)
     try:
         log = await access.search_logs(search)
     except PlatformError as error:
@@ -74,8 +77,8 @@ async def describe_event(
     notes = [*stored.notes, *invocations.notes, *letter_notes, *log.notes]
     if log.before:
         notes.append("earlier log lines are omitted; to read them, search the logs for this event's ID")
-    if not since and (not deliveries or search.until < now):
-        period = "around the time of its records" if stored.runs or others else "of the last hour"
+    if not since and (not deliveries or end < now):
+        period = "around the time of its records" if known else "of the last hour"
         notes.append(f"only the logs {period} were searched; to search more, set `since`")
     count = len({delivery.run.function for delivery in deliveries})
     message = f"the event was sent to {pluralize(count, 'function')}; for any other subscriber, {_GAPS}"
@@ -90,20 +93,12 @@ async def describe_event(
     }
 
 
-def _build_search(functions: FunctionFilter, event_id: str, runs: Sequence[Run], seconds: int) -> LogSearch:
-    """Return a search of the last seconds, or else of the time around the runs, or of the last hour."""
-    until = now = datetime.datetime.now(datetime.UTC)
-    since = now - datetime.timedelta(seconds=seconds or DEFAULT_SINCE_SECONDS)
-    if runs and not seconds:
-        since = min(run.began_at for run in runs) - _LOG_MARGIN
-        is_open = any(run.state == RUNNING or (run.kind, run.state) == (CALL, RESENT) for run in runs)
-        until = now if is_open else max(run.history[-1].at for run in runs) + _LOG_MARGIN
-    return LogSearch(
-        functions=functions,
-        event_id=event_id,
-        since=int(since.timestamp() * SECOND),
-        until=int(until.timestamp() * SECOND),
-    )
+def _find_period(runs: Sequence[Run], now: int) -> tuple[int, int]:
+    """Return the times in nanoseconds between which the runs have probably logged."""
+    first, last = min(run.began_at for run in runs), max(run.history[-1].at for run in runs)
+    is_open = any(run.state == RUNNING or (run.kind, run.state) == (CALL, RESENT) for run in runs)
+    start, end = (int(at.timestamp() * SECOND) for at in (first - _LOG_MARGIN, last + _LOG_MARGIN))
+    return start, now if is_open else end
 
 
 def _describe(delivery: Delivery, run: RunJson, letters: Sequence[Mapping[str, Any]]) -> DeliveryJson:

@@ -3,8 +3,10 @@
 import base64
 import datetime
 import json
+import random
 import time
 from dataclasses import replace
+from itertools import product
 
 import pytest
 from starlette.responses import Response
@@ -327,6 +329,25 @@ async def test_search_reads_on_until_it_finds_and_says_where_it_stopped(world, c
     first = await ask(client, "/runs", text="INV-005")
     second = await ask(client, "/runs", text="INV-005", **{"continue": first["continue"]})
     assert (first["runs"], [run["id"] for run in second["runs"]], second["continue"]) == ([], [oldest], None)
+
+
+@cases(*product(({"all": "true"}, {"text": "order."}), ({}, vars(PRICES))))
+async def test_pages_list_each_event_once(options, scope, world, client):
+    chance = random.Random(7)
+    for function, order in product((PRICES, LABELS), range(70)):
+        world.fail_call(function, order, 1, chance.randrange(1, 40), kept=False)
+        if order % 7 == 0:
+            dead_letter(world, function, f"e-{order}")
+        if order % 10 == 0:
+            world.succeed_calls(function, 6, revision=order + 1, minutes_ago=chance.randrange(1, 40))
+    listed, query = [], {**options, **scope, "limit": 11}
+
+    while query:
+        page = await ask(client, "/runs", **query)
+        listed += [(run["parser_id"], run["event"]["id"]) for run in page["runs"]]
+        query = page["continue"] and {**query, "continue": page["continue"]}
+
+    assert len(listed) == len(set(listed)) == (70 + 42) * (1 if scope else 2)
 
 
 async def test_job_is_found_by_its_data_and_its_event(world, client, terminal):
