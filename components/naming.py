@@ -513,7 +513,7 @@ CUSTOM_EVENTS_TRIGGER: Final = "knative-lambda-foreign-events"
 """Name of the Trigger that delivers all events that functions can subscribe to."""
 COMMANDS_TRIGGER: Final = "knative-lambda-commands"
 INVOCATIONS_TRIGGER: Final = "knative-lambda-invocations"
-"""Names of the control plane's two Triggers in a cluster."""
+"""Names of the control plane's two Triggers. Each has a queue, so invocations cannot delay a rollback."""
 
 
 def event_trigger_name(event_type: str) -> str:

@@ -1,4 +1,7 @@
-"""Installs the stand-in gateway with Kourier's names, labels and ports, and sends requests to it."""
+"""Installs the stand-in gateway with Kourier's names, labels and ports, and sends requests to it.
+
+Unlike Kourier, it buffers bodies, and supports only HTTP/1.1 and WebSockets.
+"""
 
 import http.client
 import socket

@@ -1,4 +1,7 @@
-"""Installs RabbitMQ's cluster operator and topology operator, and a RabbitMQ image made from Debian."""
+"""Installs RabbitMQ's cluster operator and topology operator, and a RabbitMQ image made from Debian.
+
+In these tests, RabbitMQ has no TLS, and the topology operator no webhooks.
+"""
 
 from pathlib import Path
 
