@@ -120,10 +120,15 @@ def was_rejected(run: RunJson) -> bool:
 
 def is_inherited(run: RunJson, description: FunctionJson) -> bool:
     """Return whether a run belongs to a deleted function that had the same name."""
+    return predates_function(datetime.datetime.fromisoformat(run["ended_at"]), description)
+
+
+def predates_function(at: datetime.datetime, description: FunctionJson) -> bool:
+    """Return whether a time is before a function's first revision."""
     if not description["revisions"]:
         return description["phase"] != "deleted"
-    oldest, parse = description["revisions"][-1], datetime.datetime.fromisoformat
-    return oldest["revision"] == 1 and parse(run["ended_at"]) < parse(oldest["deployed_at"])
+    oldest = description["revisions"][-1]
+    return oldest["revision"] == 1 and at < datetime.datetime.fromisoformat(oldest["deployed_at"])
 
 
 def may_recur(run: RunJson, serving: Container[int | None], now: datetime.datetime) -> bool:

@@ -19,6 +19,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.adapters.http.failures import describe_response
+from automation.api_types.functions import FunctionJson
 from automation.api_types.runs import RetryAllJson, RetryCountsJson, RetryProblemJson
 from automation.concurrency import large_payloads
 from automation.dead_letters.filters import MAX_COUNT
@@ -28,6 +29,7 @@ from automation.events.model import FunctionId, Invocation
 from automation.events.results import MIN_ERROR_STATUS
 from automation.events.string_formats import Syntax
 from automation.events.types import NOTIFI_TYPE_PREFIX, TYPE_PREFIX
+from automation.functions.failure_groups import is_inherited, predates_function
 from automation.invocations.responses import as_entry, response_json
 from automation.periodic.periodic_tasks import RUNS
 from automation.runs.record import CALL, DURABLE, FAILED, RESENT, SUCCEEDED, Entry, Run, milliseconds
@@ -52,6 +54,7 @@ RETRY_SECONDS: Final = 15.0
 _REPLAY_BATCH: Final = 50
 """A replay locks the queue for all tenants, and takes a tenth of a second for each dead letter."""
 _UNREAD: Final = "the dead-letter queue could not be read in time; retry later"
+_INHERITED: Final = "it failed in a deleted function of the same name; `runs retry RUN` sends it to this one"
 _RUNS: Final = "runs"
 _PLACES: Final = (*DeadLetterQueue, _RUNS)
 _INVOKING_TYPES: Final = (f"{TYPE_PREFIX}invoke.", f"{NOTIFI_TYPE_PREFIX}job.start")
@@ -169,10 +172,11 @@ async def retry_all(
 
     `after` is `continue` of an earlier response. It excludes what has failed since the first request.
     """
-    await require_function(function, service.live_status.describe)
+    description = await require_function(function, service.live_status.describe)
     token = _TOKEN.fullmatch(after)
     until_ms, place, cursor = token.groups() if token else (int(time.time() * 1000), _PLACES[0], "")
-    return await _FunctionRetry(service, request, function, dry_run, int(until_ms), place, cursor).run()
+    retry = _FunctionRetry(service, request, function, description, dry_run, int(until_ms), place, cursor)
+    return await retry.run()
 
 
 @dataclass
@@ -182,6 +186,7 @@ class _FunctionRetry:
     service: RunDependencies
     request: Request
     function: FunctionId
+    description: FunctionJson
     dry_run: bool
     until_ms: int
     place: str
@@ -229,14 +234,26 @@ class _FunctionRetry:
         page = await self._ask("GET", f"letters?{urlencode(query)}")
         if not page["complete"]:
             raise DependencyUnavailable(_UNREAD)
-        letters = list(filter(_is_failed_invocation, page["letters"]))
+        failed = list(filter(_is_failed_invocation, page["letters"]))
+        letters = [letter for letter in failed if not self._is_inherited(letter)]
         run_ids = {letter["id"]: self._find_run_id(letter) for letter in letters}
-        self.with_letter.update(run_ids.values())
+        self.with_letter.update(map(self._find_run_id, failed))
         if self.dry_run:
             self.report["dead_letters"] += len(letters)
         elif letters and not await self._replay(selection, run_ids):
             return self.cursor
+        self.report["skipped"] += [
+            {"run_id": self._find_run_id(letter), "event_id": letter["event_id"], "message": _INHERITED}
+            for letter in filter(self._is_inherited, failed)
+        ]
         return str(page["next"] or "") or None
+
+    def _is_inherited(self, letter: Mapping[str, Any]) -> bool:
+        """Whether it failed in a deleted function. An event that no function got may be for this one."""
+        if not (letter["call"] and letter["kept_at"]):
+            return False
+        stored_before = datetime.datetime.fromisoformat(letter["kept_at"]) + datetime.timedelta(seconds=1)
+        return predates_function(stored_before, self.description)
 
     def _find_run_id(self, letter: Mapping[str, Any]) -> str:
         return derive_run_id(self.function, letter["source"] or "", letter["event_id"] or "")
@@ -285,7 +302,9 @@ class _FunctionRetry:
         skipped = list[RetryProblemJson]()
         for run in self.service.data_access(self.request).runs([*filter(self._is_selected, page.runs[::-1])]):
             is_lost = not (run.has_event or run.next_try_at)
-            if reason := "its event is not stored" if is_lost else retry_obstacle(run.as_details_json()):
+            if is_inherited(run.as_json(), self.description):
+                skipped.append(_describe_problem(run, _INHERITED))
+            elif reason := "its event is not stored" if is_lost else retry_obstacle(run.as_details_json()):
                 skipped.append(_describe_problem(run, reason))
             elif self.dry_run:
                 self.report["runs"] += 1

@@ -152,6 +152,8 @@ async def test_purge_deletes_only_confirmed_dead_letters(client, program):
     assert remaining_ids(program) == ["e-1", "e-2"]
 
     prompt = await client.get(f"{PATH}/purge?cause=timeout")
+    # The previous release reads the cause from the body, and would ignore the other filters.
+    assert 'name="cause"' not in prompt.text
     (program.folder / "e-1.json").unlink()
     program.store_dead_letter("e-4", code="504", at=datetime.datetime.now(datetime.UTC).isoformat())
     assert_shows(await submit_confirmation(client, prompt, looked=int(time.time()) - 60), "1 event discarded")

@@ -254,4 +254,4 @@ async def test_failed_http_request_offers_no_retry(mia, world):
 
     assert_shows(run, "POST /orders", "an HTTP request are never stored, so it cannot be retried")
     assert ("/retry" in run.text, f"{entry.run_id}/retry" in function.text) == (False, False)
-    assert_shows(await mia.get(f"/console/functions/{API}/retry"), "no longer exist")
+    assert_shows(await mia.get(f"/console/functions/{API}/retry"), "No failure of this function can be")

@@ -102,6 +102,18 @@ async def test_replays_all_dead_letters_and_retries_the_other_runs(client, world
     assert (await client.json(sampled))["state"] == RESENT
 
 
+async def test_failures_of_a_deleted_function_are_not_sent_to_a_new_one(client, world, program, run):
+    store_letter(program, "old")
+    await world.send(world.delete())
+    world.clock.now = datetime.datetime.now(datetime.UTC) + datetime.timedelta(minutes=1)
+    await world.deploy()
+
+    report = (await client.post(ALL)).json()
+
+    assert (report["dead_letters"], report["runs"], program.sent, len(orders(world))) == (0, 0, [], 1)
+    assert ["a deleted function" in each["message"] for each in report["skipped"]] == [True, True]
+
+
 async def test_dead_letter_of_a_run_that_has_succeeded_is_not_replayed(client, world, program):
     failed = world.parts.runs.find(fail(world, "e-1").removeprefix("/runs/")).entry
     world.parts.runs.add([replace(failed, kind=SUCCEEDED, at=failed.at + datetime.timedelta(seconds=1))])
