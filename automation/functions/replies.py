@@ -269,9 +269,10 @@ def rolled_back(state: FunctionState) -> Reply:
 
 def already_deployed(state: FunctionState, original: int) -> Reply:
     """Reply that the requested revision is already running, perhaps under a later number."""
-    return _deployment_reply(
-        state, "skipped", f"already runs the code and settings of revision {original}; nothing was changed"
-    )
+    is_blocked = state.replay_test and state.replay_test.is_open
+    effect = "the change in its replay test is discarded" if is_blocked else "nothing was changed"
+    summary = f"already runs the code and settings of revision {original}; {effect}"
+    return _deployment_reply(state, "skipped", summary)
 
 
 def updated(state: FunctionState) -> Reply:

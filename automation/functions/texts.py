@@ -197,6 +197,8 @@ def _requested_action(event_kind: str, plan: PlanJson) -> str:
         return f"roll back to revision {restored}"
     if is_new_revision:
         return f"deploy revision {after}"
+    if after and event_kind == "command.function.rollback":
+        return f"keep revision {after}"
     return "change the settings" if plan.get("configuration") else f"send {event_kind}"
 
 

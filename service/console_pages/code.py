@@ -239,6 +239,10 @@ def _find_unapplied(description: FunctionJson) -> str:
     build, aborted = description["build"], description["given_up"]
     if build and (build["status"] == "failed" or not description["revision"]):
         return LAST_BUILD
+    test = description.get("trial")
+    is_blocked = build and test and test["status"] == "waiting" and test["build_id"] == build["build_id"]
+    if build and is_blocked and build["content_hash"] != _running_hash(description):
+        return LAST_BUILD
     failed = revision_entry(description, aborted["revision"]) if aborted else None
     is_other_code = failed and failed["content_hash"] not in (None, _running_hash(description))
     return str(failed["revision"]) if failed and is_other_code else ""

@@ -93,8 +93,8 @@ def endpoints(console: Console) -> list[Endpoint]:
 
     def invocation_form(request: Request, fields: Mapping[str, str], **values: Any) -> Response:
         inputs = {name: fields.get(name, "") for name in ("function", "payload")}
-        scope = scope_of(request, inputs["function"]) or request.state.scope
-        return console.page(request, "call", scope=scope, **{"answer": None, **inputs, **values})
+        request.state.scope = scope_of(request, inputs["function"]) or request.state.scope
+        return console.page(request, "call", **{"answer": None, **inputs, **values})
 
     async def show_invocation_form(request: Request) -> Response:
         return invocation_form(request, request.query_params)

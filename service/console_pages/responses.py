@@ -31,6 +31,7 @@ from automation.updates.event_queues import EventQueues
 from service.console.forms import identify_forms
 from service.console.rendering import render
 from service.console.scope import Scope, format_url
+from service.console_pages.scopes import requested_scope
 from service.dependencies import ServiceDependencies
 from service.http.errors import NotIdentified, Unauthorized, error_headers
 from service.http.responses import HTMLResponse
@@ -175,6 +176,8 @@ class Console(ServiceDependencies):
 
         A page whose URL does not name its stage passes `scope`. `given` has the submitted form, if any.
         """
+        if error and request.method == "POST":  # The stage that the form has named may be the mistake.
+            request.state.scope = requested_scope(request)
         scope = request.state.scope = values.pop("scope", request.state.scope)
         pending = Counter(map(scope.includes, request.state.pending_plans))
         defaults = {

@@ -12,6 +12,7 @@ from automation.events.model import FunctionPromote, Sender
 from automation.functions.inputs import ReplayTestEnded
 from automation.functions.replay_verdicts import Verdict, group_findings
 from automation.functions.status import status_of
+from automation.functions.texts import describe_intent
 from automation.runs.invocation_records import InvocationRecord
 from automation.runs.record import TriggeringEvent, milliseconds
 from components.settings.approval_rules import GateSettings
@@ -196,6 +197,16 @@ async def test_new_change_discards_replay_test_and_job(other, world):
     assert (world.stands, "replaces the change" in reply.fields["notes"][0]) == ((1, "dropped"), True)
     watcher(world).run_once()
     assert world.jobs.all == {}
+
+
+async def test_keeping_the_running_revision_says_what_it_discards(world):
+    await world.begin()
+    await world.change(tries=True)
+    world.end(VERDICTS["one differs"])
+    plan = await world.send(dry(world.rollback("1")))
+    reply = await world.send(world.rollback("1"))
+    assert describe_intent("io.knative.lambda.command.function.rollback", plan.fields) == "keep revision 1"
+    assert reply.message.endswith("the change in its replay test is discarded")
 
 
 def watcher(world):

@@ -9,9 +9,11 @@ import pytest
 from automation.events.configuration import Configuration, SecretVariable
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES
+from automation.functions.inputs import ReplayTestEnded
+from automation.functions.replay_verdicts import Verdict
 from components import naming
 from service.console.starter_code import load_starter
-from tests.service.console_helpers import HOSTILE, assert_shows, form_of, page_text
+from tests.service.console_helpers import HOSTILE, assert_shows, form_of, page_text, signed_in
 from tests.service.messages import DELETE, TYPE_PREFIX
 from tests.service.rest_harness import OTHER_CODE, OTHER_DIGEST
 from tests.service.shop_harness import SUBSCRIBERS, set_function_response
@@ -339,3 +341,31 @@ async def test_custom_event_lists_subscribers(reader, empty):
         page = await reader.post(EVENTS, data={"own": "order.created", "team": "shop", "data": "{}", **typed})
         assert_shows(page, expected, status=status)
         assert ("Event sent" in page.text) == (status == 200)
+
+
+async def test_editor_opens_the_change_that_its_replay_test_blocks(make):
+    await (world := make(console=True)).deploy()
+    world.ready()
+    event = world.function_deploy(code={"parser.py": b"def handler(event):\n    return 'new'\n"}, tries=True)
+    await world.send(world.build_complete(await world.send(event), image_digest="sha256:" + "b" * 64))
+    ended = ReplayTestEnded(id=world.describe()["trial"]["id"], verdict=Verdict(failure="it does not start"))
+    world.automation.process_observation(world.function, ended)
+
+    page = await (await signed_in(world)).get(f"/console/functions/{world.function}/code")
+
+    assert_shows(page, "failed its replay test", "return 'new'")
+
+
+@pytest.mark.parametrize(
+    ("path", "fields", "name"),
+    [
+        ("events", {"own": "order.paid", "team": "shpo"}, "team"),
+        ("call", {"function": "shop..pr-8/prices"}, "function"),
+        ("new", {"name": "shop..pr-8/vat", "code": ""}, "name"),
+    ],
+)
+async def test_mistyped_stage_can_be_corrected(make, path, fields, name):
+    page = await (await signed_in(make(console=True), "rights=deploy")).post(f"/console/{path}", data=fields)
+
+    assert f'<input name="{name}" value="{fields[name]}"' in page.text.replace(f'id="{name}" ', "")
+    assert ("readonly" in page.text, f'action="/console/{path}"' in page.text) == (False, True)
