@@ -182,12 +182,15 @@ document.addEventListener("submit", async (event) => {
   } catch {
     // Submitting the form will show the error.
   }
-  if (!isExpired) {
-    pendingForms.set(form, "sent");
-    form.requestSubmit(event.submitter);
+  if (isExpired) {
+    pendingForms.delete(form);
+    return showSignInNotice(form);
   }
-  pendingForms.delete(form);
-  if (isExpired) showSignInNotice(form);
+  pendingForms.set(form, "sent");
+  form.requestSubmit(event.submitter);
+  // Ignore the second click of a double click, which would make the browser drop the first one's response.
+  pendingForms.set(form, "waiting");
+  setTimeout(() => pendingForms.delete(form), DOUBLE_CLICK_MS);
 });
 
 function showSignInNotice(form) {
@@ -220,13 +223,6 @@ if (user && sessionStorage.getItem("user") !== user) {
   sessionStorage.setItem("user", user);
 }
 document.addEventListener("submit", ({ target }) => target.action.includes("/sign-out") && sessionStorage.clear());
-
-/** Ignore the second click of a double click, which would make the browser drop the first one's response. */
-const submittedAt = new WeakMap();
-document.addEventListener("submit", (event) => {
-  if (event.timeStamp - submittedAt.get(event.target) < DOUBLE_CLICK_MS) event.preventDefault();
-  else submittedAt.set(event.target, event.timeStamp);
-});
 
 /** Discard the drafts of the function whose code was just deployed. */
 const deployed = new URLSearchParams(location.hash.slice(1)).get("deployed");
