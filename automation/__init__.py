@@ -2,14 +2,15 @@
 
 - Changing a function: `events` parses the event, whose JSON schemas are in `schemas`. `updates` processes it,
   `functions` decides, `plans` applies the approval gates, and `function_stacks` applies the objects.
-  `specs` reads function.yaml, and `spec_resolution` completes a deployment that only names what it needs.
+  `specs` reads function.yaml.
 - Building it: `source`, `builds` and `provenance`. Releasing it: `rollouts`.
-- Running it: `invocations`, `jobs`, `durable`, `consumer` and `dead_letters`.
+- Running it: `invocations`, `jobs`, `durable`, `consumer` and `dead_letters`. `callbacks` delivers its
+  results.
 - Observing it: `status`, `runs`, `logs` and `outbox`, which publishes the platform's own events.
 - The JSON that the control plane, the console and the CLI share: `api_types`.
-- Tenants: `tenants`, `stages`, `secrets`, `secret_rotation`, `quotas`, `metering` and `concurrency`.
-  `policies` applies their rules to a change.
-- Maintenance: `background`, `retention` and `periodic`.
+- Tenants: `tenants`, `stages`, `secrets`, `quotas`, `metering` and `concurrency`. `policies` applies their
+  rules to a change.
+- Maintenance: `repair`, `retention` and `periodic`.
 
 The top-level modules belong to no single subject. `ports` has the interfaces to external systems, and the
 package `adapters` implements them. `assembly` connects the adapters into `dependencies`, and `app` creates

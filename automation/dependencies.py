@@ -10,8 +10,6 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final, Protocol
 
-from automation.background.image_cleanup import Workloads
-from automation.background.renewals import Renewals, ReplicaLister
 from automation.builds.archive import Archive
 from automation.builds.build_starts import BuildSlots
 from automation.builds.built_images import BuiltImages, OwnImages
@@ -60,7 +58,9 @@ from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.stage_expiries import Expiries
 from automation.quotas.storage import StorageQuota
 from automation.quotas.storage_budget import StorageBudget
+from automation.repair.renewals import Renewals, ReplicaLister
 from automation.retention.expiry import AgingObjects
+from automation.retention.image_cleanup import Workloads
 from automation.retention.ownership import BucketOwnership
 from automation.retention.volume import StorageVolume
 from automation.rollouts.public_addresses import AddressReader, PublicAddresses

@@ -17,8 +17,8 @@ from pathlib import Path
 from typing import Final
 
 from automation.adapters.kubernetes.function_logs import KubernetesFunctionLogs
-from automation.background.log_collector import FunctionLogCollector
 from automation.invocations.process_exits import ProcessExits
+from automation.logs.log_collector import FunctionLogCollector
 from automation.logs.stored_logs import BucketLogStore
 from benchmarks import pod_api_server
 from benchmarks.measure import Measured, options, publish

@@ -17,7 +17,6 @@ from typing import Any, Final
 
 from automation.adapters import ecr, engine_factory
 from automation.adapters.s3 import S3Store
-from automation.background.restoration import Restorer
 from automation.builds.revision_code import RevisionCodeStore
 from automation.dependencies import utc_now
 from automation.errors import FunctionUnknown, PlatformError
@@ -26,6 +25,7 @@ from automation.function_stacks import records
 from automation.function_stacks.function_list import MAX_LISTED, FunctionList, Query
 from automation.functions.plan_model import Step
 from automation.invocations.function_triggers import FunctionTriggers
+from automation.repair.restoration import Restorer
 from automation.settings import AutomationSettings
 from components.aws_account import UNKNOWN_ACCOUNT
 from components.manifests.service import NAME

@@ -16,7 +16,7 @@ PACKAGES = ("automation", "components", "kn_common", "kn_lambda", "local", "moni
 """
 SKIPPED = (
     "local/emulator/",  # It replaces Kubernetes and Kaniko, and may not import the components.
-    "service/console/starters/",  # These are users' programs, which cannot import the platform.
+    "runtimes/starters/",  # These are users' programs, which cannot import the platform.
     "components/update_checks.py",  # It reads the Deployment that the previous release has recorded.
     "kn_lambda/variables.py",  # Its strings are parts of misspelled names.
 )

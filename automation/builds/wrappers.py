@@ -1,4 +1,4 @@
-"""Reads the runtime wrappers as files. They are copied into images and never imported."""
+"""Reads the runtime wrappers as files, which are copied into images."""
 
 from pathlib import Path
 

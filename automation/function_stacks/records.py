@@ -4,7 +4,7 @@
   is the function's state as one line of JSON. The other outputs, such as phase, image and URL, are for users.
 - The record is replaced after the objects, so a failed creation or update leaves the old record. Deletions
   come last. If one fails, the record is new, the object is still in the state, and the deletion is pending.
-  Only a public address is deleted first. `automation/background/reconciler.py` finishes what is left.
+  Only a public address is deleted first. `automation/repair/reconciler.py` finishes what is left.
 - A decision is valid only for the stack version that it was made on. If the stack has changed, the event is
   decided again.
 - Records stay small, because every update writes them. They hold 10 earlier revisions plus those that durable

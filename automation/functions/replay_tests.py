@@ -1,6 +1,6 @@
 """Decides which deployments need a replay test before they get traffic.
 
-`automation/background/replay_test_watcher.py` runs the tests.
+`automation/jobs/replay_test_watcher.py` runs the tests.
 """
 
 from dataclasses import replace

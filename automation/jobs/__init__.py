@@ -1,1 +1,1 @@
-"""Runs of functions as Kubernetes Jobs: `job_runs` starts them, and `job_results` follows them."""
+"""Functions in Kubernetes Jobs: `job_runs` starts runs, `job_results` follows them, and replay tests."""

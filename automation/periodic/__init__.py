@@ -1,1 +1,1 @@
-"""Runs periodic tasks, and decides which replica runs each. Most tasks are in `automation.background`."""
+"""Runs periodic tasks, and decides which replica runs each. Each task is in its subject's package."""

@@ -9,8 +9,8 @@ from collections.abc import Iterable
 from typing import Final
 from urllib.parse import urlsplit
 
-from automation.background import task_failures
 from automation.errors import PlatformError
+from automation.periodic import task_failures
 from automation.ports import ObjectStore
 from automation.provenance.chain import CHAINS_PREFIX
 from automation.settings import AutomationSettings

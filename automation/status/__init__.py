@@ -1,1 +1,1 @@
-"""Reads what is not in a function's record: its live status and backlog, and its tenant's usage."""
+"""Reads what is not in a function's record: its live status and backlog, and the platform's health."""

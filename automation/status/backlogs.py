@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final, NamedTuple, Protocol
 
+from automation.callbacks.stored_callbacks import StoredCallbacks
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.errors import DependencyUnavailable, PlatformError
@@ -23,7 +24,6 @@ from automation.functions.missed_work import DeadLetterReport
 from automation.functions.state import FunctionState, Phase
 from automation.functions.waiting_outcomes import WaitingOutcomes
 from automation.ports import Topology
-from automation.runs.stored_callbacks import StoredCallbacks
 from automation.settings import AutomationSettings
 from components import naming
 from components.manifests.rabbitmq_topology import TENANT_OUTCOMES, backlog_queue

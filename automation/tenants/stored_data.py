@@ -9,6 +9,7 @@ from itertools import islice
 from typing import Final
 
 from automation.builds import built_images, entries, revision_code
+from automation.callbacks import stored_callbacks
 from automation.concurrency.listings import ReadableBucket, TenantKeys
 from automation.durable import journal, open_runs
 from automation.invocations import delayed_events, signed_invocations
@@ -17,7 +18,7 @@ from automation.outbox import audit_store
 from automation.plans import pending_plan_index
 from automation.provenance import chain
 from automation.quotas import stage_expiries
-from automation.runs import dropped_records, invocation_history, record, stored_callbacks, summary_store
+from automation.runs import dropped_records, invocation_history, record, summary_store
 from automation.secrets import secret_changes
 from automation.tenants import form_results, held_events
 

@@ -10,7 +10,6 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
-from automation.background.renewals import ApplyObservation
 from automation.dependencies import Dependencies
 from automation.errors import BacklogFull
 from automation.events.model import FunctionId
@@ -20,6 +19,7 @@ from automation.functions.state import FunctionState
 from automation.periodic.periodic_tasks import Isolated, ShouldStop, map_in_context
 from automation.periodic.task_leases import TaskLease
 from automation.quotas.tenant_records import MAX_AGE_SECONDS, State, TenantRecord
+from automation.repair.renewals import ApplyObservation
 from automation.tenants.held_events import HeldEvents
 
 TASK: Final = "suspensions"

@@ -17,7 +17,7 @@ from typing import Final
 
 import uvloop
 
-from automation.background.log_collector import FLUSH_SECONDS
+from automation.logs.log_collector import FLUSH_SECONDS
 from benchmarks.delivery.load import repeat
 from benchmarks.measure import Measured, options, percentiles, publish
 from benchmarks.parsers import fleet

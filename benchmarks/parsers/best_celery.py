@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Final
 
-from automation.background.log_collector import FLUSH_SECONDS
+from automation.logs.log_collector import FLUSH_SECONDS
 from benchmarks.measure import Measured
 from benchmarks.parsers.backend import SMALL_BYTES
 from benchmarks.parsers.celery_peer import Celery

@@ -7,8 +7,8 @@ from unittest.mock import patch
 
 from automation import assembly
 from automation.app import Automation
-from automation.background.log_collector import LOG_SECONDS
 from automation.dependencies import Dependencies
+from automation.logs.log_collector import LOG_SECONDS
 from automation.quotas import tenant_records
 from automation.runs import failure_recorder, history_buffer
 from local.control_plane import main

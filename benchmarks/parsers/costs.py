@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Awaitable, Iterable, Mapping, Sequence
 from typing import Final
 
-from automation.background.log_collector import LOG_SECONDS
+from automation.logs.log_collector import LOG_SECONDS
 from automation.runs.history_buffer import STORE_SECONDS
 from benchmarks.measure import Measured
 from benchmarks.parsers.environment import BACKGROUND, CONTROL_PLANE

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from automation.background.log_collector import FLUSH_SECONDS
+from automation.logs.log_collector import FLUSH_SECONDS
 from benchmarks.measure import Measured, percentiles
 from benchmarks.parsers.backend import Block
 from benchmarks.parsers.costs import measure_cpu_ms, measure_idle_cores

@@ -20,8 +20,8 @@ from starlette.requests import Request
 
 from automation import assembly
 from automation.app import Automation
-from automation.background.log_collector import LOG_SECONDS
 from automation.events.model import FunctionId
+from automation.logs.log_collector import LOG_SECONDS
 from automation.periodic.periodic_tasks import PeriodicTask
 from automation.runs import failure_recorder
 from benchmarks.storage.environment import Environment

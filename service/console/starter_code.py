@@ -1,6 +1,6 @@
 """Starter functions for `kn-lambda init` and the console. Each works without changes.
 
-A template is a folder in `starters`. It contains the code and dependency file for each language, and the
+A template is a folder in `runtimes/starters`. It has the code and dependency file for each language, and the
 shared files. The `project` folders have the unit tests and the types, which only `kn-lambda init` writes.
 """
 
@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import yaml
 
-FOLDER: Final = Path(__file__).parent / "starters"
+FOLDER: Final = Path(__file__).parents[2] / "runtimes" / "starters"
 _SHARED: Final = ("function.yaml", "event.json")
 
 

@@ -1,5 +1,11 @@
 """Reads a function's result and posts it to the backend, with the code that the control plane uses."""
 
+from automation.callbacks.callback_requests import (
+    Receiver,
+    apply_http_response,
+    build_callback,
+    send_callback,
+)
 from automation.concurrency.large_payloads import SHORT_BYTES
 from automation.errors import InvalidEvent
 from automation.events.field_readers import header_attributes
@@ -10,7 +16,6 @@ from automation.events.parser import parse
 from automation.events.trace_context import correlation_id
 from automation.outbox.cloudevents import Message
 from automation.outbox.sinks import AsyncEventSink
-from automation.runs.callback_requests import Receiver, apply_http_response, build_callback, send_callback
 from kn_common.system import REAL, System
 from service.http.event_data import parse_data
 from service.http.strict_json import InvalidJson

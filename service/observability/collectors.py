@@ -10,13 +10,13 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from automation.background.health_monitor import HealthMonitor
 from automation.durable.runs import DurableMetrics
 from automation.events.model import FunctionId
 from automation.events.outbox_events import Kind as EventKind
 from automation.outbox.outbox import OutboxStats
 from automation.outbox.sinks import OUTCOMES
 from automation.periodic.periodic_tasks import PeriodicTask
+from automation.status.health_monitor import HealthMonitor
 from components.settings.tenant_quotas import Quota
 
 MAX_SERIES: Final = 200

@@ -14,9 +14,6 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.api_types.status import EnvironmentStatusJson
-from automation.background.health_monitor import HealthMonitor
-from automation.background.renewals import Renewals
-from automation.background.task_failures import SharedTaskFailures
 from automation.concurrency.requesters import PLATFORM, acting_as
 from automation.errors import BacklogFull, DependencyUnavailable, PlatformError
 from automation.functions.conditions import Condition
@@ -26,11 +23,14 @@ from automation.functions.lost_outcomes import LostOutcomes
 from automation.functions.missed_work import DeadLetterReport
 from automation.outbox.cloudevents import probe_event
 from automation.outbox.sinks import EventRejected, EventSink
+from automation.periodic.task_failures import SharedTaskFailures
 from automation.periodic.task_leases import TaskCursor
 from automation.ports import ImageRegistry
+from automation.repair.renewals import Renewals
 from automation.retention.volume import StorageVolume
 from automation.settings import AutomationSettings
 from automation.status.backlogs import Backlogs, DeliveryReport
+from automation.status.health_monitor import HealthMonitor
 from automation.status.live_status import LiveStatus
 from automation.updates.event_queues import EventQueues
 from components import stages

@@ -17,8 +17,6 @@ from starlette.responses import Response
 from automation.api_types.functions import FunctionJson
 from automation.api_types.rollouts import ReplayTestJson
 from automation.api_types.runs import ColdStartsJson
-from automation.background.health_monitor import HealthMonitor
-from automation.background.restoration import Restoration, Restorer
 from automation.concurrency.requesters import requester
 from automation.errors import PlatformError
 from automation.events.field_readers import format_value
@@ -31,8 +29,10 @@ from automation.functions.duplicates import MAX_HANDLED
 from automation.functions.state import Phase
 from automation.functions.status import status_of
 from automation.outbox.audit_log import AuditEntry, AuditLog
+from automation.repair.restoration import Restoration, Restorer
 from automation.runs.invocation_history import InvocationHistory
 from automation.status.backlogs import Backlogs
+from automation.status.health_monitor import HealthMonitor
 from automation.status.live_status import LiveStatus
 from service.auth.tenant_scope import select_tenant
 from service.auth.token_creators import UNNAMED

@@ -21,7 +21,7 @@ from automation.functions.approval_policy import PENDING_APPROVAL, ApprovalOutco
 from automation.functions.pending_approval import PendingApproval
 from automation.plans.pending_plan_index import DEFAULT_LIMIT, MAX_LIMIT, PAGE_TOKEN, PendingPlanIndex, Query
 from automation.plans.planner import Planner
-from automation.secret_rotation import SecretRotation, restart_event
+from automation.policies.secret_rotation import SecretRotation, restart_event
 from automation.secrets.secret_changes import SecretChange, SecretChangeStore, Status
 from automation.stages.manager import StageManager
 from components import stages

@@ -14,7 +14,7 @@ from automation.events.field_readers import format_value
 from automation.events.function_ids import TENANT_ID
 from automation.events.model import FunctionId
 from automation.events.string_formats import PLAN_ID, VARIABLE_NAME
-from automation.secret_rotation import SecretRotation
+from automation.policies.secret_rotation import SecretRotation
 from automation.secrets import secret_values
 from automation.secrets.function_secrets import FunctionSecrets, secret_name_of, shared_owner
 from automation.secrets.secret_changes import Restart, SecretChange, SecretChangeStore, Status

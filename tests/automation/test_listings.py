@@ -5,7 +5,6 @@ import json
 
 import pytest
 
-from automation.background.index_repair import IndexRepair
 from automation.builds import archive, entries
 from automation.builds.queries import BuildQueries
 from automation.builds.queries import Query as BuildQuery
@@ -14,6 +13,7 @@ from automation.durable.open_runs import OpenRuns
 from automation.events.model import FunctionId
 from automation.provenance import chain as provenance_chain
 from automation.provenance import store as provenance_store
+from automation.repair.index_repair import IndexRepair
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.record import FAILED, Entry, TriggeringEvent
 from automation.runs.store import Query, Runs, RunStore

@@ -8,8 +8,6 @@ from dataclasses import replace
 import pytest
 
 from automation.assembly import create_reconciler
-from automation.background import renewals
-from automation.background.renewals import Replica
 from automation.errors import DeployFailed
 from automation.events.configuration import Configuration, Public, Schedule
 from automation.events.model import FunctionId
@@ -18,6 +16,8 @@ from automation.functions import program
 from automation.functions.approval_policy import ApprovalOutcome
 from automation.functions.drift import drifted_resources
 from automation.functions.inputs import DriftHeal, DriftObserved, RolloutObserved, ServiceLost
+from automation.repair import renewals
+from automation.repair.renewals import Replica
 from components.declarations import Program
 from components.manifests.function import NUMBER
 from components.settings.approval_rules import GateSettings

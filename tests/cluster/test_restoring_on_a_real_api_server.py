@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from automation.app import Automation
-from automation.background.restoration import Action
 from automation.events.model import BuildComplete, BuildStart, EventMeta, FunctionId, ServiceDelete
+from automation.repair.restoration import Action
 from automation.settings import AutomationSettings
 from components import naming
 from components.platform import Platform

@@ -103,7 +103,7 @@ def test_sources_are_what_the_dockerfile_copies():
     assert not [name for name in names if "__pycache__" in name]
     tests = [name for name in names if "/tests/" in name]
     assert tests, "the templates for new functions include unit tests"
-    assert all(name.startswith("service/console/starters/") for name in tests)
+    assert all(name.startswith("runtimes/starters/") for name in tests)
 
 
 def test_build_unpacks_the_sources_from_their_config_maps(tmp_path):

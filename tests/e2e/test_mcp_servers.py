@@ -127,6 +127,6 @@ async def test_gateway_offers_only_listed_functions_of_its_tenant(kn, deploy, tm
 
 
 async def test_gateway_reports_an_unfinished_durable_run(run_python):
-    template = ROOT / "service/console/starters/mcp-gateway"
+    template = ROOT / "runtimes/starters/mcp-gateway"
     output = await run_python("-B", "-c", CALL_UNFINISHED_RUN, cwd=template)
     assert output == "False refund is still running as 3fa1b2c4; do not start it again\n"

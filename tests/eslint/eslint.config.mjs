@@ -9,7 +9,7 @@ export default [
   { ignores: [".venv*/", ".local/", "site/", "tests/trials/functions/"] },
   js.configs.recommended,
   // Handlers in examples and templates declare their parameters to show the signature.
-  { files: ["examples/**", "service/console/starters/**"], rules: { "no-unused-vars": ["error", { args: "none" }] } },
+  { files: ["examples/**", "runtimes/starters/**"], rules: { "no-unused-vars": ["error", { args: "none" }] } },
   { ignores: [CONSOLE], languageOptions: { globals: globals.node } },
   { files: [CONSOLE], languageOptions: { globals: globals.browser } },
 ];

@@ -118,7 +118,7 @@ def test_fake_context_leaves_the_names_of_the_platform_to_the_project(tmp_path):
 
 JAVASCRIPT = """
 import { readFileSync } from "node:fs";
-import { createContext } from "./service/console/starters/project/tests/context.mjs";
+import { createContext } from "./runtimes/starters/project/tests/context.mjs";
 import runtime from "./runtimes/nodejs/wrapper/publishing.js";
 
 const accepts = (promise) => promise.then(() => true, (error) => error.name !== "EmitError" && error.message);

@@ -8,7 +8,6 @@ from typing import NamedTuple
 
 from automation.app import Automation
 from automation.assembly import create_reconciler, create_replay_test_watcher
-from automation.background.reconciler import RECONCILER_SECONDS
 from automation.errors import PlatformError
 from automation.events.configuration import FailureLimit, RolloutPolicy
 from automation.function_stacks.function_list import summary
@@ -17,6 +16,7 @@ from automation.functions.automatic_rollback import FAILURE_GRACE
 from automation.functions.description import describe
 from automation.functions.releases import list_releases
 from automation.quotas.tenant_records import State
+from automation.repair.reconciler import RECONCILER_SECONDS
 from automation.rollouts.rollout_watcher import InvocationCounts, RolloutWatcher
 from automation.secrets.function_secrets import secret_name_of
 from automation.tenants.suspension import DRAIN_SECONDS

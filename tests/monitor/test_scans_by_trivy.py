@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from automation.background.image_scanner import parse_reports
+from automation.provenance.image_scanner import parse_reports
 from components.manifests import rescan, scan
 from components.manifests.containers import plain_values
 from components.settings.scan import ScanSettings

@@ -30,7 +30,7 @@ EXCLUDED_PACKAGES = {
 @functools.cache
 def imported(folder):
     """Return the top-level modules that a folder imports, including imports inside functions."""
-    never_run = {ROOT / "engine" / "tests", ROOT / "service" / "console" / "starters"}
+    never_run = {ROOT / "engine" / "tests", ROOT / "runtimes" / "starters"}
     texts = (path.read_text() for path in (ROOT / folder).rglob("*.py") if never_run.isdisjoint(path.parents))
     return {name for text in texts for name in re.findall(r"^ *(?:from|import) (\w+)", text, re.MULTILINE)}
 

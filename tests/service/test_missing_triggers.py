@@ -9,10 +9,10 @@ from unittest.mock import Mock
 import pytest
 
 from automation.assembly import create_reconciler
-from automation.background.restoration import Action
 from automation.errors import DependencyUnavailable
 from automation.invocations.function_triggers import TRIGGER_CACHE_SECONDS, FunctionTriggers
 from automation.invocations.subscribers import Subscription
+from automation.repair.restoration import Action
 from components import naming
 from service.app import create_app
 from tests.automation import factories, fakes

@@ -7,8 +7,6 @@ from collections import defaultdict
 
 from automation.app import Automation
 from automation.assembly import create_reconciler, create_replay_test_watcher
-from automation.background.reconciler import RECONCILER_SECONDS
-from automation.background.replay_test_watcher import REPLAY_TEST_POLL_SECONDS
 from automation.dependencies import Dependencies
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.outbox_events import Kind
@@ -16,9 +14,11 @@ from automation.function_stacks.checkpoint import Checkpoint
 from automation.function_stacks.objects import ObjectClient
 from automation.function_stacks.stacks import FunctionStacks
 from automation.functions.state import FunctionState
+from automation.jobs.replay_test_watcher import REPLAY_TEST_POLL_SECONDS
 from automation.outbox.derived_events import OutboxConfig
 from automation.outbox.outbox import Outbox
 from automation.outbox.sinks import BROKER_POLICY, CircuitBreaker, GuardedSink, Sinks
+from automation.repair.reconciler import RECONCILER_SECONDS
 from automation.rollouts.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
 from automation.runs.invocation_records import InvocationRecord
 from automation.runs.record import TriggeringEvent, milliseconds

@@ -12,8 +12,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from automation.background.replay_test_watcher import replay_request
 from automation.events.model import FunctionId
+from automation.jobs.replay_test_watcher import replay_request
 from automation.runs.invocation_records import InvocationRecord, merge_invocations, parse_sample
 from components.manifests.invocation_history import MASKED, VARIABLE, HistorySettings
 from monitor.trial import caller

@@ -7,9 +7,9 @@ from typing import Any
 
 from automation.adapters.kubernetes.client import PAGE_SIZE, NamespaceClient, translate_errors
 from automation.adapters.kubernetes.rejected_revisions import RejectedRevisions
-from automation.background.renewals import Replica
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
 from automation.functions.pod_status import Json
+from automation.repair.renewals import Replica
 from automation.settings import AutomationSettings
 from components.manifests import public_address
 from components.manifests.function import CONTAINER, MIN_SCALE, NUMBER, PENDING, ROLLOUT

@@ -31,7 +31,7 @@ def variables(spec: Fields) -> tuple[tuple[tuple[str, str], ...], tuple[SecretVa
     """Return the literal variables and the variables from Secrets.
 
     `env` is an object, or a list as in a Kubernetes container. The names in `secrets` have no Secret
-    until `automation.spec_resolution` selects one.
+    until `automation.policies.spec_resolution` selects one.
     """
     value = spec.value("env")
     entries = (

@@ -14,8 +14,8 @@ from automation.quotas.tenant_records import State
 from components import naming
 from components.settings.registry import RegistrySettings
 from tests.automation.adapters.test_ecr import DENIED, REGISTRY, address, between, cloud
-from tests.automation.background.test_image_cleanup import CleanupWorld, Workloads
 from tests.automation.conftest import World
+from tests.automation.retention.test_image_cleanup import CleanupWorld, Workloads
 from tests.image_registry import MANIFEST
 
 __all__ = ["address", "between", "cloud"]

@@ -6,11 +6,11 @@ share the slots, and an outcome keeps its slot during the backoff.
 
 import asyncio
 
+from automation.callbacks.callback_requests import Receiver
+from automation.callbacks.stored_callbacks import RETRY_SECONDS, StoredCallbacks
 from automation.dead_letters.causes import is_retryable_status
 from automation.events.field_readers import header_attributes
 from automation.functions.waiting_outcomes import FULL_SHARE
-from automation.runs.callback_requests import Receiver
-from automation.runs.stored_callbacks import RETRY_SECONDS, StoredCallbacks
 from components.manifests.trigger import LONG_RETRY_DELIVERY, MAX_PARALLELISM
 from tests.automation.consumer.outcome_stream import CONFIG, BlockStream, create_callbacks, report
 from tests.automation.memory_stores import MemoryObjects, MemoryScanCursor

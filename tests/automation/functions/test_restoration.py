@@ -3,13 +3,13 @@
 import json
 from dataclasses import replace
 
-from automation.background import restoration as background_restoration
-from automation.background.restoration import Action, SurvivingResources
 from automation.events.configuration import RolloutPolicy, SecretVariable
 from automation.functions.drift import CHANGED, GONE, MASKED, DriftedResource, drifted_resources
 from automation.functions.inputs import RolloutObserved
 from automation.functions.plan_model import Difference, Step
 from automation.functions.state import Shutdown
+from automation.repair import restoration as background_restoration
+from automation.repair.restoration import Action, SurvivingResources
 from tests.automation.factories import content_hash
 from tests.automation.functions import scenarios
 from tests.automation.functions.scenarios import Function, built, crashing, failed, image, ready, start

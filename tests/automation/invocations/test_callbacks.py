@@ -14,6 +14,8 @@ from aiohttp.test_utils import RawTestServer
 
 from automation.adapters.http.event_sinks import scheduler_sink
 from automation.adapters.http.http_sinks import SigningSink
+from automation.callbacks.callback_requests import Receiver
+from automation.callbacks.outcome_callbacks import OutcomeCallbacks
 from automation.errors import CallbackFailed, DependencyUnavailable, InvalidEvent
 from automation.events.field_readers import header_attributes
 from automation.events.model import FunctionId
@@ -23,8 +25,6 @@ from automation.function_stacks.applied_settings import is_outdated
 from automation.functions.program import function_args, function_program
 from automation.outbox.cloudevents import callback
 from automation.outbox.sinks import BreakerPolicy, CircuitBreaker, EventRejected, OutcomeSink
-from automation.runs.callback_requests import Receiver
-from automation.runs.callbacks import OutcomeCallbacks
 from components.settings.delivery import DeliverySettings
 from components.settings.tenants import TenantSettings
 from service.consumer.backend import ResultBackend

@@ -6,6 +6,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from automation.callbacks.failure_causes import FailureCauses
 from automation.dead_letters.causes import INTERRUPTED
 from automation.dead_letters.outcomes import build_local_outcome
 from automation.events.field_readers import header_attributes
@@ -14,7 +15,6 @@ from automation.invocations.capacity_monitor import CapacityMonitor
 from automation.invocations.process_exits import ProcessExits
 from automation.invocations.responses import response_json
 from automation.runs.record import run_id
-from automation.status.failure_causes import FailureCauses
 from components.manifests.function import START_EVENT
 from kn_common.system import REAL
 from tests.automation import factories

@@ -6,8 +6,8 @@ from collections import Counter
 
 import pytest
 
-from automation.background.restoration import Action
 from automation.events.model import BuildStart, FunctionId
+from automation.repair.restoration import Action
 from components import naming
 from components.settings.tenants import TenantSettings
 from tests.automation.retention.conftest import SBOM

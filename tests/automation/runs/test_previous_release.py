@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from automation.background.index_repair import IndexRepair
+from automation.repair.index_repair import IndexRepair
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.invocation_history import MAX_RECENT
 from automation.runs.record import FAILURE_RESPONSE, RESENT

@@ -5,13 +5,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.background.health_monitor import HealthMonitor
-from automation.background.log_collector import FLUSH_SECONDS
 from automation.durable import open_runs
 from automation.errors import Saturated
 from automation.events.model import FunctionId
+from automation.logs.log_collector import FLUSH_SECONDS
 from automation.runs.invocation_history import MAX_RECENT
 from automation.runs.store import Query
+from automation.status.health_monitor import HealthMonitor
 from tests.automation.factories import FUNCTION, running
 
 

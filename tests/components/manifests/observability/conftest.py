@@ -13,7 +13,6 @@ import httpx
 import pytest
 from starlette.applications import Starlette
 
-from automation.background.drift_checker import OUTCOMES
 from automation.durable.runs import DurableMetrics
 from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent, Saturated
 from automation.events.build_events import FAILURE_REASONS
@@ -21,6 +20,7 @@ from automation.events.model import FunctionId, Reply
 from automation.events.parser import ACCEPTED_TYPES
 from automation.outbox.outbox import OutboxStats
 from automation.periodic.periodic_tasks import PeriodicTask
+from automation.repair.drift_checker import OUTCOMES
 from service.app import AppSettings, create_app
 from service.http.rate_limits import Rate
 from service.observability.collectors import (

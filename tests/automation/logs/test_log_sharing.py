@@ -7,11 +7,11 @@ from collections import Counter
 
 import pytest
 
-from automation.background import log_gaps
-from automation.background.log_collector import LEASE_DURATION, LOG_SECONDS
 from automation.events.model import FunctionId
+from automation.logs import log_gaps
+from automation.logs.log_collector import LEASE_DURATION, LOG_SECONDS
 from automation.periodic.task_leases import Position
-from tests.automation.background.test_log_collector import CollectorHarness, PodTime
+from tests.automation.logs.test_log_collector import CollectorHarness, PodTime
 from tests.automation.tables import cases
 
 FUNCTIONS = [FunctionId("acme", f"f{number}") for number in range(60)]

@@ -4,9 +4,9 @@ import datetime
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from automation.background.replica_shares import Member, Shares
 from automation.events.model import FunctionId
 from automation.logs.stored_logs import NOTE_PREFIX
+from automation.periodic.replica_shares import Member, Shares
 
 UNAVAILABLE: Final = f"{NOTE_PREFIX}the storage was unavailable or full"
 DISCARDED: Final = f"{NOTE_PREFIX}Kubernetes discarded part of the pod's log before it was read"

@@ -4,12 +4,11 @@ from unittest.mock import Mock, patch
 
 import pytest
 
-from automation.background import log_collector, log_gaps
-from automation.background.log_collector import FunctionLogCollector
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
-from automation.logs import sources
+from automation.logs import log_collector, log_gaps, sources
+from automation.logs.log_collector import FunctionLogCollector
 from automation.logs.stored_logs import BucketLogStore
 from components.manifests import invocation_records
 from kn_common.system import REAL, System

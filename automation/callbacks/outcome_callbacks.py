@@ -9,13 +9,18 @@ import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable
 
+from automation.callbacks.callback_requests import (
+    Receiver,
+    apply_http_response,
+    build_callback,
+    send_callback,
+)
+from automation.callbacks.stored_callbacks import StoredCallbacks
 from automation.errors import CallbackFailed, InvalidEvent, PlatformError
 from automation.events.model import FunctionId, Notice, Outcome
 from automation.outbox.cloudevents import Message, callback
 from automation.outbox.derived_events import scheduler_callback
 from automation.outbox.sinks import AsyncEventSink
-from automation.runs.callback_requests import Receiver, apply_http_response, build_callback, send_callback
-from automation.runs.stored_callbacks import StoredCallbacks
 from components import stages
 from kn_common.system import REAL, System
 

@@ -12,15 +12,15 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from automation.background import log_gaps
-from automation.background.replica_shares import ReplicaRegistry, Shares
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.state import FunctionState
+from automation.logs import log_gaps
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.sources import PodLogs, PodReader, now_ns, restarts_of, revision_of, sends_records
 from automation.logs.stored_logs import DAY, HOUR, BucketLogStore
 from automation.periodic.periodic_tasks import Isolated, map_in_context
+from automation.periodic.replica_shares import ReplicaRegistry, Shares
 from automation.periodic.task_leases import TaskCursor
 from kn_common.system import REAL, System
 

@@ -16,7 +16,6 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from automation.background.renewals import ApplyObservation, Renewals
 from automation.builds.revision_code import RevisionCodeStore
 from automation.builds.unreported import lost_build_event
 from automation.events.model import FunctionId
@@ -28,6 +27,7 @@ from automation.outbox.outbox import Outbox
 from automation.periodic.periodic_tasks import Isolated
 from automation.plans.pending_plan_index import PendingPlanIndex
 from automation.ports import BuildObserver, DeploymentEngine, StackEntry
+from automation.repair.renewals import ApplyObservation, Renewals
 from automation.rollouts.rollout_watcher import RolloutObserver
 from monitor.events import Message
 

@@ -21,6 +21,7 @@ from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
+from automation.callbacks.callback_requests import Receiver, send_callback
 from automation.concurrency.listings import TenantKeys
 from automation.concurrency.requesters import PLATFORM, requester
 from automation.concurrency.threads import BoundedExecutor
@@ -34,7 +35,6 @@ from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.periodic.task_leases import TaskCursor, TaskLease
 from automation.ports import ObjectStore
 from automation.quotas.storage_budget import compute_cost
-from automation.runs.callback_requests import Receiver, send_callback
 from components import stages
 from components.manifests.trigger import MAX_PARALLELISM
 from components.naming import WAITING_OUTCOMES

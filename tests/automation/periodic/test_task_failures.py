@@ -5,7 +5,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from automation.background.task_failures import EXPIRY, SharedTaskFailures
 from automation.errors import DependencyUnavailable
 from automation.periodic import periodic_tasks
 from automation.periodic.periodic_tasks import (
@@ -15,6 +14,7 @@ from automation.periodic.periodic_tasks import (
     TaskHealth,
     map_in_context,
 )
+from automation.periodic.task_failures import EXPIRY, SharedTaskFailures
 from service.observability.collectors import periodic_task_metrics
 from tests.automation.conftest import Clock
 from tests.automation.factories import at

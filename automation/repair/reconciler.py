@@ -12,7 +12,6 @@ import datetime
 from collections.abc import Callable
 from typing import Final
 
-from automation.background.renewals import Renewals
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.function_stacks.steps import JOB
@@ -25,6 +24,7 @@ from automation.outbox.outbox import Outbox
 from automation.periodic.periodic_tasks import Isolated
 from automation.ports import DeploymentEngine, Snapshot, StackEntry
 from automation.quotas.tenant_records import TenantRecords
+from automation.repair.renewals import Renewals
 from automation.settings import AutomationSettings
 from components.declarations import Program
 

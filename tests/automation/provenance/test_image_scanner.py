@@ -8,10 +8,10 @@ from dataclasses import replace
 import pytest
 
 from automation.assembly import create_image_scanner
-from automation.background import image_scanner
-from automation.background.image_scanner import parse_reports
 from automation.events.model import FunctionId
 from automation.events.outbox_events import Kind
+from automation.provenance import image_scanner
+from automation.provenance.image_scanner import parse_reports
 from components.manifests import rescan
 from components.manifests.containers import plain_values
 from components.settings.registry import RegistrySettings

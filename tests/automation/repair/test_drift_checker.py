@@ -6,10 +6,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from automation.background.drift_checker import MINUTE, DriftChecker, select_due_stacks
-from automation.background.restoration import Action
 from automation.events.outbox_events import Kind
 from automation.periodic.task_leases import Position
+from automation.repair.drift_checker import MINUTE, DriftChecker, select_due_stacks
+from automation.repair.restoration import Action
 from components.settings.drift import DriftSettings
 from kn_common.system import REAL
 from tests.automation import factories

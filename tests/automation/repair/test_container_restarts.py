@@ -2,7 +2,7 @@
 
 import json
 
-from automation.background.container_restarts import choose_restart_image
+from automation.repair.container_restarts import choose_restart_image
 from tests.automation.factories import FUNCTION, at
 from tests.automation.instances import DIGEST, LABELS, define_pod
 from tests.automation.tables import cases

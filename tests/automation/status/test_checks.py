@@ -8,13 +8,13 @@ from unittest.mock import DEFAULT, MagicMock
 
 import pytest
 
-from automation.background.health_monitor import HealthMonitor
-from automation.background.network_policy_check import NetworkPolicyCheck
-from automation.background.readiness_checks import ReadinessChecks
-from automation.background.topology_retries import TopologyRetries
 from automation.invocations.process_exits import ProcessExits
+from automation.repair.topology_retries import TopologyRetries
 from automation.runs.record import FAILED, FAILURE_RESPONSE, SUCCEEDED, Entry, TriggeringEvent
 from automation.runs.store import RunStore
+from automation.status.health_monitor import HealthMonitor
+from automation.status.network_policy_check import NetworkPolicyCheck
+from automation.status.readiness_checks import ReadinessChecks
 from tests.automation.conftest import Clock
 from tests.automation.factories import FUNCTION, NOW, at
 from tests.automation.memory_stores import MemoryObjects, MemoryScanCursor

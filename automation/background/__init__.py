@@ -1,1 +1,0 @@
-"""Background tasks: reconciliation, drift, restoration, cleanup, scans, log collection and other checks."""
