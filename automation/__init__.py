@@ -13,8 +13,8 @@
 - Maintenance: `repair`, `retention` and `periodic`.
 
 The top-level modules belong to no single subject. `ports` has the interfaces to external systems, and the
-package `adapters` implements them. `assembly` connects the adapters into `dependencies`, and `app` creates
-the components from those. All packages use `settings` and `errors`.
+package `adapters` implements them. `assembly` connects the adapters into `dependencies`, and creates the
+components to which `app` dispatches events. All packages use `settings` and `errors`.
 
 Each package is described in its `__init__.py`, and .importlinter has the import rules.
 """

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from automation.assembly import create_reconciler
+from automation.assembly.tasks import create_reconciler
 from automation.errors import DependencyUnavailable, DeployFailed
 from automation.events.configuration import Configuration, Public, RolloutPolicy, SecretVariable
 from automation.events.model import FunctionPromote

@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.assembly import create_reconciler
+from automation.assembly.tasks import create_reconciler
 from automation.errors import DependencyUnavailable, DeployFailed, StackBusy
 from automation.events.configuration import Configuration, Public, Schedule
 from automation.events.model import FunctionId

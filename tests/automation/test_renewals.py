@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from automation.assembly import create_reconciler
+from automation.assembly.tasks import create_reconciler
 from automation.errors import DeployFailed
 from automation.events.configuration import Configuration, Public, Schedule
 from automation.events.model import FunctionId

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.assembly import create_reconciler, create_stack_cleanup
+from automation.assembly.tasks import create_reconciler, create_stack_cleanup
 from automation.events.configuration import Configuration, Schedule
 from components.manifests.containers import plain_values
 from components.settings.tenants import TenantSettings

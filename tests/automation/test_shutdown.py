@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.app import Automation
+from automation.assembly.wiring import create_automation
 from automation.builds.queries import Query
 from automation.concurrency.resources import Resources
 from automation.errors import DependencyUnavailable
@@ -29,7 +29,7 @@ async def test_accepted_event_finishes_before_the_engine_and_the_clients_close(w
     resources, closed, may_finish = Resources(), [], threading.Event()
     resources.callback(closed.append, "client")
     world.engine.close = lambda seconds: closed.append("engine")
-    automation, up = Automation(world.connect(resources=resources)), world.engine.up
+    automation, up = create_automation(world.connect(resources=resources)), world.engine.up
     world.engine.up = lambda *args, **options: may_finish.wait() and up(*args, **options)
     processing = asyncio.create_task(automation.handle(world.build_start()))
     try:

@@ -6,8 +6,8 @@ from collections import defaultdict
 from dataclasses import replace
 from typing import NamedTuple
 
-from automation.app import Automation
-from automation.assembly import create_reconciler, create_replay_test_watcher
+from automation.assembly.tasks import create_reconciler, create_replay_test_watcher
+from automation.assembly.wiring import create_automation
 from automation.errors import PlatformError
 from automation.events.configuration import FailureLimit, RolloutPolicy
 from automation.function_stacks.function_list import summary
@@ -65,7 +65,7 @@ class World(Backends):
         self._deps = deps = self.connect(self._process)
         deps.secret_storage = self._secrets
         deps.outbox = None  # Sending events doubles the writes. The fault simulation covers it.
-        self._automation = Automation(deps)
+        self._automation = create_automation(deps)
         observe = self._automation.process_observation
         self._rollouts = RolloutWatcher(deps.rollouts, observe, deps.clock, self, self._process)
         self._tests = create_replay_test_watcher(deps, observe)

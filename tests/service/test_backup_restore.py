@@ -11,7 +11,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.assembly import create_reconciler
+from automation.assembly.tasks import create_reconciler
 from automation.events.model import FunctionId
 from components import naming
 from installer.backup import _select_secrets

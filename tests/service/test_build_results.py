@@ -7,7 +7,7 @@ from unittest.mock import patch
 
 import pytest
 
-from automation.assembly import create_stack_cleanup
+from automation.assembly.tasks import create_stack_cleanup
 from automation.builds.unreported import UnreportedBuilds
 from automation.functions.state import BuildStatus
 from automation.ports import BuildObjects

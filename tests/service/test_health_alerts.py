@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from starlette.responses import PlainTextResponse
 
-from automation.assembly import create_health_alerts
+from automation.assembly.tasks import create_health_alerts
 from automation.dead_letters.local_folder import FolderSessions
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, Schedule

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.assembly import create_reconciler
+from automation.assembly.tasks import create_reconciler
 from automation.errors import DependencyUnavailable
 from automation.invocations.function_triggers import TRIGGER_CACHE_SECONDS, FunctionTriggers
 from automation.invocations.subscribers import Subscription

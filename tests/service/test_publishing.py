@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from automation.assembly import create_stack_cleanup
+from automation.assembly.tasks import create_stack_cleanup
 from automation.dead_letters.causes import cause_of
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId

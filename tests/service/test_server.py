@@ -188,7 +188,7 @@ def test_storage_without_conditional_writes_exits_with_status_2(environ, capsys,
 )
 async def test_readiness_waits_for_the_test_of_the_storage(problem, state, empty):
     with mock.patch.dict(vars(empty.automation.deps), find_storage_problem=lambda seconds: problem):
-        assert (await empty.automation._readiness.states())["storage"] == state
+        assert (await empty.automation.readiness.states())["storage"] == state
 
 
 def test_startup_freezes_gc_and_rejects_unusable_certificate(environ, empty, capsys, monkeypatch):

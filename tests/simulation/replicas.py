@@ -5,8 +5,8 @@ import itertools
 import json
 from collections import defaultdict
 
-from automation.app import Automation
-from automation.assembly import create_reconciler, create_replay_test_watcher
+from automation.assembly.tasks import create_reconciler, create_replay_test_watcher
+from automation.assembly.wiring import create_automation
 from automation.dependencies import Dependencies
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.outbox_events import Kind
@@ -121,7 +121,7 @@ class Replica:
     def __init__(self, platform, process):
         self.process = process
         self._queue = process.lock()
-        self.automation = automation = Automation(parts := platform.connect(process))
+        self.automation = automation = create_automation(parts := platform.connect(process))
         rollouts = RolloutWatcher(parts.rollouts, automation.process_observation, parts.clock, system=process)
         replay_tests = create_replay_test_watcher(parts, automation.process_observation)
         self._repeat(rollouts.run_once, ROLLOUT_SECONDS)

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from automation.assembly import create_replay_test_watcher
+from automation.assembly.tasks import create_replay_test_watcher
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionPromote, Sender

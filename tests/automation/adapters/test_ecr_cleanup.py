@@ -8,7 +8,7 @@ import json
 import pytest
 
 from automation.adapters import ecr
-from automation.assembly import create_image_cleanup
+from automation.assembly.tasks import create_image_cleanup
 from automation.errors import DependencyUnavailable
 from automation.quotas.tenant_records import State
 from components import naming

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from automation.assembly import create_image_scanner
+from automation.assembly.tasks import create_image_scanner
 from automation.events.model import FunctionId
 from automation.events.outbox_events import Kind
 from automation.provenance import image_scanner

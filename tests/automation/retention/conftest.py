@@ -58,7 +58,7 @@ class StorageWorld(World):
         )
         return super().connect(
             store=resources.add(S3Store(self.settings, require_room=volume.require_room_for_code)),
-            objects=PolledObjects(objects, assembly.POLLED_PREFIXES, system),
+            objects=PolledObjects(objects, assembly.connections.POLLED_PREFIXES, system),
             aging_objects=objects,
             volume=volume,
             resources=resources,
@@ -67,7 +67,7 @@ class StorageWorld(World):
 
     def restart(self):
         super().restart()
-        self.tasks = {task.name: task for task in assembly._periodic_tasks(self.automation, self.parts)}
+        self.tasks = {task.name: task for task in assembly.create_periodic_tasks(self.automation, self.parts)}
 
     async def run_tasks(self, *names):
         for name in names or self.tasks:

@@ -7,7 +7,8 @@ from dataclasses import replace
 import pytest
 
 from automation.adapters.registries import OciRegistry
-from automation.assembly import assemble, create_image_cleanup
+from automation.assembly import assemble
+from automation.assembly.tasks import create_image_cleanup
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId, StageRevision
 from automation.functions import serialization

@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
-from automation.assembly import create_stack_cleanup
+from automation.assembly.tasks import create_stack_cleanup
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, Durable, FailureLimit, RolloutPolicy
 from automation.events.model import FunctionId
