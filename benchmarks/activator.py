@@ -21,7 +21,7 @@ from benchmarks.measure import Measured, cpu_seconds, options, publish
 from benchmarks.serving_functions import write_context
 from components.manifests import function
 from tests.node.images import Builder
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 VARIANTS: Final = {"with": ("Proxy", None), "without": ("Serve", 0)}
 """Knative's routing mode and the target burst capacity, with and without the activator."""

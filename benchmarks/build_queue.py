@@ -26,7 +26,7 @@ from components import naming
 from components.manifests import kaniko
 from tests.node.conftest import REGISTRY
 from tests.node.environment import Environment
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 PROJECTS: Final[tuple[Mapping[str, str], ...]] = (
     {"parser.py": "def handler(event):\n    return {}\n"},

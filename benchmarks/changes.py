@@ -23,8 +23,8 @@ from components.manifests import function, kaniko
 from components.manifests.build_monitor import MONITOR
 from kn_common.kubernetes_client.rest import ApiError, Client, Gone, Json, Unreachable
 from tests.node.environment import Environment
-from tests.registries import PAGES, go_sum
-from tests.waiting import eventually
+from tests.support.registries import PAGES, go_sum
+from tests.support.waiting import eventually
 
 NAME: Final = "changing"
 BUILD_PHASES: Final = ("service_starts_job", "node_starts_build", "build", "monitor_reports")

@@ -10,10 +10,10 @@ from typing import Final
 from engine.kubernetes.yaml.manifests import decode
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import Client, NotFound
-from tests import external_data
 from tests.infrastructure.commands import SetupError
 from tests.infrastructure.kubeconfig import NO_CLUSTER, find_kubeconfig
-from tests.waiting import eventually
+from tests.support import external_data
+from tests.support.waiting import eventually
 
 _NEEDED: Final = {"services.serving.knative.dev", "triggers.eventing.knative.dev"}
 _DEFINITIONS: Final = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"

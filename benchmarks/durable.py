@@ -23,7 +23,7 @@ from tests.automation.durable.handlers import begin_data
 from tests.automation.durable.injected_faults import injected_faults
 from tests.automation.durable.processes import anomalies, processes
 from tests.automation.storage import CONTEXTS, s3_settings
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 TARGETS: Final = {
     "faults": "all ended, none doubled or lost",

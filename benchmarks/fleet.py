@@ -35,9 +35,9 @@ from components.settings.delivery import EVENT_TYPES
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import Client
 from kn_common.ports import reserve_port
-from tests import minio
 from tests.cluster.private_cluster import run_control_plane
 from tests.rabbitmq import conftest as rabbitmq
+from tests.support import minio
 
 NAMESPACE: Final = "knative-lambda-dev"
 TENANTS: Final = 20

@@ -24,7 +24,7 @@ from tests.node.environment import Environment
 from tests.node.images import Builder
 from tests.node.relay import Relay, running
 from tests.node.storage import DEFAULT_BUCKETS, KEY
-from tests.registries import serving
+from tests.support.registries import serving
 
 
 @dataclass(frozen=True)

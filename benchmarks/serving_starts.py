@@ -15,7 +15,7 @@ from benchmarks.serving_functions import Variant
 from components.manifests import function
 from components.manifests.metadata import Manifest
 from kn_common.kubernetes_client.rest import Client, NotFound
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 Phases = dict[str, float]
 """The time at which each phase of a start ended, in seconds."""

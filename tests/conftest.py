@@ -12,11 +12,11 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from kn_lambda import redaction
-from tests import external_data
-from tests.hypothesis_budget import IS_LONG_PROFILE, examples
 from tests.infrastructure.kubeconfig import NO_CLUSTER, find_kubeconfig
-from tests.servers import nobody  # noqa: F401 - a fixture
-from tests.waiting import eventually
+from tests.support import external_data
+from tests.support.hypothesis_budget import IS_LONG_PROFILE, examples
+from tests.support.servers import nobody  # noqa: F401 - a fixture
+from tests.support.waiting import eventually
 
 if TYPE_CHECKING:  # each fixture imports it itself: it takes time, and most tests need none
     from engine.kubernetes import KubernetesProviders
@@ -128,7 +128,7 @@ def forget_tokens() -> Iterator[None]:
 @pytest.fixture
 def fast_keys(monkeypatch: pytest.MonkeyPatch) -> None:
     """Derive keys from passphrases in one round. The engine's tests of secrets cover the real derivation."""
-    from tests import salts
+    from tests.support import salts
 
     salts.use_fast_keys(monkeypatch)
 
@@ -136,7 +136,7 @@ def fast_keys(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture(scope="session")
 def minio_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """The address of a real MinIO with two buckets; without one the test is skipped."""
-    from tests import minio
+    from tests.support import minio
 
     with minio.running(tmp_path_factory.mktemp("minio"), "states", "contexts") as address:
         yield address

@@ -35,7 +35,7 @@ jobs:
         with:
           path: ${{ env.TOOL_FOLDERS }}
           # There is no fallback to other hashes, because some programs have no version in their file name.
-          key: tools-${{ matrix.run }}-${{ hashFiles('tests/release_tools.py', 'tests/infrastructure/*.py', 'tests/knative*/*.py', 'tests/alerts/*.py', '!**/test_*.py') }}
+          key: tools-${{ matrix.run }}-${{ hashFiles('tests/support/release_tools.py', 'tests/infrastructure/*.py', 'tests/knative*/*.py', 'tests/alerts/*.py', '!**/test_*.py') }}
       - name: Compile the tools
         id: compile
         # The runner's own timeout cannot stop root's processes.

@@ -28,7 +28,7 @@ from local.processes import PLATFORM, ROOT, SERVICE, Session
 from local.settings import service_environment
 from tests.rabbitmq.conftest import ARGS, Operator, Rabbit
 from tests.rabbitmq.knative import PROGRAMS, Broker
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 BASELINE: Final = "120b5d4d"
 """The commit of release 0.2.0."""

@@ -7,9 +7,9 @@ import pytest
 
 from engine import Engine, FileBackend, StackRef
 from engine.tests.fake import World
-from tests import salts
 from tests.conftest import *  # noqa: F403 - fixtures and limits of all tests
 from tests.state_storage.conftest import s3_credentials, s3_server, s3_url, url  # noqa: F401 - fixtures
+from tests.support import salts
 
 salts.preload_known_keys()
 

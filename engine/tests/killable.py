@@ -8,7 +8,7 @@ from typing import Any
 from engine import Engine
 from engine.provider import CreateResult, Properties, ReadResult
 from engine.tests.fake import FakeProvider, World
-from tests.crash_points import CrashPoints
+from tests.support.crash_points import CrashPoints
 
 
 class FileWorld(World):

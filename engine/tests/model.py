@@ -17,7 +17,7 @@ from engine.provider import CreateResult, OutcomeUnknown, PartialFailure, Proper
 from engine.tests.fake import FakeCloud, FakeProvider, Group, Thing, World
 from engine.tests.memory_backend import Files, MemoryBackend
 from engine.values.model import unwrap
-from tests import states
+from tests.support import states
 
 STACK = StackRef("proj", "dev")
 PLAINTEXT = "hunter2"

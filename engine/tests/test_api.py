@@ -8,7 +8,7 @@ import pytest
 
 from engine import ABSENT, Engine, Options, StackMoved, StackRef, UpdateFailed
 from engine.tests.fake import Thing, World
-from tests import states
+from tests.support import states
 
 
 def single_resource(size: int = 1) -> Callable[[], object]:

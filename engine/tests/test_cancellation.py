@@ -13,8 +13,8 @@ import pytest
 
 from engine import Cancellation, Engine, Options, StackRef, UpdateCanceled, UpdateFailed
 from engine.tests.fake import Thing, World
-from tests import states
-from tests.waiting import eventually
+from tests.support import states
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.virtual_clock
 

@@ -14,7 +14,7 @@ import pytest
 
 from engine import BackendError, Engine, EngineError, FileBackend, StackRef
 from engine.tests.fake import Group, Thing, World
-from tests import states
+from tests.support import states
 
 pytestmark = pytest.mark.long
 

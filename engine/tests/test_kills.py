@@ -18,8 +18,8 @@ from engine.options import Options
 from engine.tests.fake import Group, Thing
 from engine.tests.killable import FileWorld, engine_on
 from kn_common.state_storage.backend import Backend
-from tests import states
-from tests.crash_points import KILLED, CrashingBackend, CrashPoints, CrashSnapshots, run_forked
+from tests.support import states
+from tests.support.crash_points import KILLED, CrashingBackend, CrashPoints, CrashSnapshots, run_forked
 
 pytestmark = pytest.mark.long
 

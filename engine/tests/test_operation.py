@@ -9,7 +9,7 @@ import pytest
 from engine import Engine, StackRef, UpdateFailed
 from engine.provider import Properties
 from engine.tests.fake import Thing, World
-from tests import states
+from tests.support import states
 
 
 def things(**named: Properties) -> Any:

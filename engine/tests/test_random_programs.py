@@ -17,7 +17,7 @@ from engine import Engine
 from engine.options import Options
 from engine.state import encryption
 from engine.tests.model import FAULT_KINDS, STACK, Fault, Model, Node, assert_converged, program, replace_node
-from tests import salts
+from tests.support import salts
 
 LONG = os.environ.get("HYPOTHESIS_PROFILE") == "long"
 EXAMPLES = int(os.environ.get("ENGINE_MODEL_EXAMPLES", "5000" if LONG else "15"))

@@ -24,7 +24,7 @@ from engine import (
 )
 from engine.state import encryption
 from engine.tests.fake import Thing, World, linked_resources
-from tests import states
+from tests.support import states
 
 NEW = StackRef("proj", "prod")
 

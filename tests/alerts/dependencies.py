@@ -10,7 +10,6 @@ from typing import Any
 import boto3
 
 from components.manifests import rabbitmq_cluster, rabbitmq_topology
-from tests import certificate_authority
 from tests.cluster.server import Manifest, Server, path_of
 from tests.infrastructure import go
 from tests.infrastructure.layout import CACHE
@@ -18,7 +17,8 @@ from tests.node import servers
 from tests.node.connecting import is_reachable
 from tests.node.storage import DEFAULT_BUCKETS, KEY
 from tests.rabbitmq.conftest import ARGS, PASSWORD, Operator, Rabbit
-from tests.waiting import eventually
+from tests.support import certificate_authority
+from tests.support.waiting import eventually
 
 STORAGE, RABBITMQ, PROMETHEUS, KUBE_STATE_METRICS = "minio", ARGS.cluster, "prometheus", "kube-state-metrics"
 PORTS = {

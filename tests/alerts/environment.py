@@ -24,7 +24,7 @@ from tests.node.conftest import HOST, Make
 from tests.node.environment import DEPLOYER, is_ready
 from tests.node.fake_serving import serving
 from tests.node.storage import DEFAULT_BUCKETS
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 TENANT = "acme"
 HEALTHY_CODE = "def handler(event):\n    return 1\n"

@@ -13,7 +13,7 @@ import httpx
 import pytest
 import yaml
 
-from tests.loopback import own_address
+from tests.support.loopback import own_address
 
 _SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 _DURATION = re.compile(r"(?:^|(?<=\[)|(?<=\d[smhd]:)|(?<=offset ))(\d+)([smhd])\b")

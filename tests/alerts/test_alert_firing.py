@@ -32,8 +32,8 @@ from tests.node import public_packages
 from tests.node.conftest import Make
 from tests.node.images import Images
 from tests.node.test_failing_builds import SLOW, installing
-from tests.registries import Registries
-from tests.waiting import eventually
+from tests.support.registries import Registries
+from tests.support.waiting import eventually
 
 SPEED = float(os.environ.get("WATCH_SPEED", 0))
 ROUNDS_SECONDS = 150

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import urlsplit
 
-from tests.servers import serve_in_thread
+from tests.support.servers import serve_in_thread
 
 S3_ERROR = "<?xml version='1.0'?><Error><Code>{code}</Code><Message>as the test says</Message></Error>"
 

@@ -16,7 +16,7 @@ from automation.source.languages import object_name
 from automation.source.limits import SourceLimits
 from components import naming, stages
 from tests.automation.fakes import Fake
-from tests.retention_rules import require_rule
+from tests.support.retention_rules import require_rule
 
 
 class MemoryStore(Fake):

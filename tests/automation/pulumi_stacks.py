@@ -24,9 +24,9 @@ from engine.provider import CheckResult, CreateResult, DiffKind, DiffResult, Pro
 from kn_common.kubernetes_client.rest import ApiError, NotFound, Unreachable
 from kn_common.state_storage.folder import FileBackend
 from kn_common.state_storage.stack_files import Storage
-from tests import salts
 from tests.automation.fakes import Killed
 from tests.contract.plugin import Servicer, serve_plugin
+from tests.support import salts
 
 _MANAGER = "pulumi-kubernetes-0123abcd"
 

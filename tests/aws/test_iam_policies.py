@@ -28,12 +28,12 @@ from local.emulator.ports import Ports
 from local.processes import Session
 from service.registry_proxy.__main__ import connect
 from service.registry_proxy.access import BuildAccess
-from tests import emulated_aws, image_registry
 from tests.automation.environments import settings
 from tests.aws.recorders import REPOSITORY, S3, record_ecr, record_s3
 from tests.components.examples import ACCOUNT, ECR, PROVIDER
 from tests.components.pulumi_mocks import ROOT, environment
-from tests.on_the_path import needs
+from tests.support import emulated_aws, image_registry
+from tests.support.on_the_path import needs
 
 pytestmark = [pytest.mark.long, pytest.mark.downloads, needs("node", "npm")]
 

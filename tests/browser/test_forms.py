@@ -13,7 +13,7 @@ from tests.browser.pages import MARKS, accessibility_violations, check_layout, f
 from tests.service.durable_helpers import deploy_refunds, start_waiting_run, wait_for_state
 from tests.service.rest_harness import GATES, OTHER, TOKEN, client_of
 from tests.service.shop_harness import PAGE, PRICES, WORKS, orders, set_function_response, shop
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 pytestmark = MARKS
 

@@ -8,7 +8,7 @@ import pytest
 from automation.events.model import FunctionId
 from service.console_pages.responses import CACHE_SECONDS
 from tests.browser.pages import MARKS, signed_in
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 pytestmark = MARKS
 

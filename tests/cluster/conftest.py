@@ -18,7 +18,7 @@ from tests.cluster.pods import REGISTRIES, build_objects, changed, function_obje
 from tests.cluster.private_cluster import run_private_cluster
 from tests.cluster.release_mirror import write_mirror
 from tests.cluster.server import Server, rejection_message
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 
 @pytest.fixture(scope="session")

@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from kn_common.ports import reserve_port
-from tests.certificates import Certificate
 from tests.cluster.server import Server, path_of
 from tests.infrastructure import go
 from tests.infrastructure.layout import CACHE
+from tests.support.certificates import Certificate
 
 MODULE, VERSION = "github.com/aws/amazon-eks-pod-identity-webhook", "v0.6.17"
 ASSOCIATED_ACCOUNT = "kaniko-builder"

@@ -13,7 +13,7 @@ from tests.cluster.stand_ins import run_stand_ins
 from tests.infrastructure import control_plane
 from tests.infrastructure.layout import Layout
 from tests.infrastructure.processes import Supervisor
-from tests.loopback import own_address
+from tests.support.loopback import own_address
 
 _API_PORT = 6444
 """Not the port of the test cluster, whose API server binds all addresses."""

@@ -37,7 +37,7 @@ from tests.cluster.release_mirror import make_definition
 from tests.cluster.server import Manifest, RequestRejected, Server, collection_of, path_of
 from tests.components.eks_account import connect
 from tests.components.pulumi_mocks import ROOT
-from tests.tinyserver import Response, TinyServer
+from tests.support.tinyserver import Response, TinyServer
 
 NAMESPACE = "knative-lambda-dev"
 CORE = f"/api/v1/namespaces/{NAMESPACE}"

@@ -13,7 +13,7 @@ import yaml
 from engine import Engine, FileBackend, StackRef
 from engine.values.model import unwrap
 from kn_common.kubernetes_client.kubeconfig import Source, connect
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 Manifest = dict[str, Any]
 

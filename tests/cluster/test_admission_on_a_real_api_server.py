@@ -28,7 +28,7 @@ from tests.cluster.pods import (
     with_linkerd,
 )
 from tests.cluster.server import Manifest, RequestRejected, Server, rejection_message
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 
 def of_first(change: Callable[[Manifest], object]) -> Callable[[Manifest], object]:

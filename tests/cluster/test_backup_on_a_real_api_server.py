@@ -16,9 +16,9 @@ from automation.adapters.kubernetes.token_storage import CONFIG_MAP, DOCUMENT_KE
 from components.manifests import stores
 from kn_common.kubernetes_client.kubeconfig import Source, active_context
 from kn_lambda.scaffolding.environment_project import write_project
-from tests import minio
 from tests.components.pulumi_mocks import ROOT
-from tests.waiting import eventually
+from tests.support import minio
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.cluster
 

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.server import USES_DEV_NAMESPACES, WITHOUT_PODS, Server
-from tests.on_the_path import needs
+from tests.support.on_the_path import needs
 
 ROOT = Path(__file__).parents[2]
 GOLDEN = ROOT / "tests" / "components" / "golden" / "dev.txt"

@@ -8,7 +8,7 @@ import pytest
 
 from tests.cluster.pods import build_objects
 from tests.cluster.server import Server
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 DRAINED = {"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI"}
 

@@ -23,7 +23,7 @@ from components.settings.drift import DriftSettings
 from tests.automation.memory_stores import MemoryStore
 from tests.cluster.automations import create_automation
 from tests.cluster.server import Server
-from tests.on_the_path import needs
+from tests.support.on_the_path import needs
 
 FUNCTION = FunctionId("tp1", "drifting")
 NAME = naming.function_name("tp1", "drifting")

@@ -34,7 +34,7 @@ from tests.cluster.stand_ins import IMAGE_DIGEST
 from tests.components.eks_account import CLUSTER, REGION, connect, list_names, run_account
 from tests.components.pulumi_mocks import ROOT
 from tests.contract.plugin import Servicer, serve_plugin
-from tests.on_the_path import needs
+from tests.support.on_the_path import needs
 
 pytestmark = [
     pytest.mark.cluster,

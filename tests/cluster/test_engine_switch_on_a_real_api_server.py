@@ -29,7 +29,7 @@ from tests.automation.memory_stores import MemoryStore
 from tests.cluster.automations import create_automation
 from tests.cluster.server import Server, declared_objects, path_of
 from tests.components.examples import ROLE
-from tests.on_the_path import needs
+from tests.support.on_the_path import needs
 
 pytestmark = needs("pulumi", "pulumi-resource-kubernetes")
 

@@ -16,8 +16,8 @@ from tests.components.pulumi_mocks import ROOT
 from tests.infrastructure.layout import Layout
 from tests.knative import releases
 from tests.knative.installer import Installer
-from tests.on_the_path import needs
-from tests.waiting import eventually
+from tests.support.on_the_path import needs
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.cluster
 

@@ -16,7 +16,7 @@ from tests.cluster.pods import REGISTRIES, build_objects, function_objects
 from tests.cluster.secrets_operator import fake_secrets_operator
 from tests.cluster.server import WITHOUT_PODS, Server, declared_objects, rejection_message
 from tests.components.netpol import Address, Pod, allows
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 POLICIES = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"
 BINDINGS = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings"

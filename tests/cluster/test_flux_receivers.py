@@ -22,11 +22,9 @@ from local.processes import Session
 from tests.automation import factories
 from tests.automation.outbox.test_sent_events import BUILT, FAILED, Emission, observe, pending
 from tests.cluster.server import Server, path_of
-from tests.discovery import make_discoverable
 from tests.e2e.conftest import Terminal
 from tests.infrastructure.flux import build_notification_controller
 from tests.kn_lambda.cli_helpers import isolate_home
-from tests.loopback import own_address
 from tests.rabbitmq.conftest import (  # noqa: F401 - fixtures
     as_consumer,
     consume,
@@ -37,7 +35,9 @@ from tests.rabbitmq.conftest import (  # noqa: F401 - fixtures
     variables,
     vhost,
 )
-from tests.waiting import eventually
+from tests.support.discovery import make_discoverable
+from tests.support.loopback import own_address
+from tests.support.waiting import eventually
 
 pytestmark = [
     pytest.mark.skipif(not shutil.which("go"), reason="needs `go` to build Flux's notification-controller"),

@@ -11,8 +11,8 @@ from tests.cluster.conftest import guards
 from tests.cluster.eks_webhook import ASSOCIATED_ACCOUNT, run_webhook
 from tests.cluster.server import RequestRejected, path_of, rejection_message
 from tests.components.examples import ROLE
-from tests.on_the_path import needs
-from tests.waiting import eventually
+from tests.support.on_the_path import needs
+from tests.support.waiting import eventually
 
 pytestmark = needs("go")
 

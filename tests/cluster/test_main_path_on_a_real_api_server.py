@@ -40,7 +40,7 @@ from tests.automation.factories import verified
 from tests.automation.memory_stores import MemoryStore
 from tests.cluster.automations import create_automation
 from tests.cluster.server import USES_DEV_NAMESPACES, WITHOUT_PODS, Server, declared_objects
-from tests.on_the_path import needs
+from tests.support.on_the_path import needs
 
 pytestmark = USES_DEV_NAMESPACES
 

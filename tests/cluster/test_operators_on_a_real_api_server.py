@@ -18,7 +18,7 @@ from kn_common.kubernetes_client.retries import Retries
 from tests.cluster.faulty_proxy import run_faulty_proxy
 from tests.cluster.release_mirror import list_release_objects, make_late_webhook, make_object, write_mirror
 from tests.cluster.server import collection_of, path_of
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 ROOT = Path(__file__).parents[2]
 CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"

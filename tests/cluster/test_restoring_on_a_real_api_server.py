@@ -23,7 +23,7 @@ from engine.options import Options
 from tests.automation.memory_stores import MemoryStore
 from tests.cluster.automations import create_automation
 from tests.cluster.server import WITHOUT_PODS, Server
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 FUNCTION = FunctionId("tp1", "restored")
 NAME = naming.function_name("tp1", "restored")

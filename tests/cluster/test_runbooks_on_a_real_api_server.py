@@ -21,7 +21,7 @@ from tests.cluster.test_eks_guide_on_a_real_api_server import needs_pulumi, oidc
 from tests.components.eks_account import CLUSTER, REGION, connect, create_cluster, list_names
 from tests.components.pulumi_mocks import ROOT
 from tests.docs.pages import blocks, code_spans, read_page, section
-from tests.on_the_path import needs
+from tests.support.on_the_path import needs
 
 pytestmark = [pytest.mark.timeout(1500), needs("kubectl", "aws")]
 

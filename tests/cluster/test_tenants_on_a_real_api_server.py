@@ -19,7 +19,7 @@ from kn_common.kubernetes_client.rest import ApiError, Client
 from tests.automation import factories
 from tests.automation.environments import settings
 from tests.cluster.pods import changed, function_objects
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 PLACEMENT = {
     "runtimeClassName": "gvisor",

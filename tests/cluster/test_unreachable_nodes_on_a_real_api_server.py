@@ -9,7 +9,7 @@ from automation.functions.job_status import has_unreachable_pod, job_end
 from components.manifests import job_run
 from components.manifests.function import FunctionArgs
 from tests.cluster.server import Server
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 
 @pytest.fixture

@@ -28,7 +28,7 @@ from tests.cluster.server import (
     path_of,
     plural_of,
 )
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 PROBE, AT_WORK = "probe", "the stand-in is at work"
 

@@ -16,7 +16,7 @@ _SERVER = """
 import sys
 from moto.iam.access_control import PermissionResult
 from moto.s3.models import FakeBucket
-from tests.emulated_aws import running
+from tests.support.emulated_aws import running
 # The buckets' policies deny requests without TLS, and this server has none.
 FakeBucket.get_permission = lambda *_: PermissionResult.NEUTRAL
 with running() as url:

@@ -18,7 +18,7 @@ from tests.cluster.release_mirror import write_mirror
 from tests.components.eks_account import CLUSTER, REGION, connect, create_cluster, list_names, run_account
 from tests.components.examples import ACCOUNT
 from tests.components.pulumi_mocks import ROOT, name_of
-from tests.releases import PREVIOUS, extract_release
+from tests.support.releases import PREVIOUS, extract_release
 
 ON_EKS = {"awsEksCluster": CLUSTER, "operators": "none"}
 STATEFUL_KINDS = ("Bucket", "Repository", "Namespace", "PersistentVolumeClaim", "RabbitmqCluster", "Queue")

@@ -24,7 +24,7 @@ from tests.components.eks_account import CLUSTER, REGION
 from tests.components.examples import UNWATCHED
 from tests.components.pulumi_mocks import ROOT, environment, parse
 from tests.knative.programs import Module
-from tests.on_the_path import needs
+from tests.support.on_the_path import needs
 
 EKSCTL = Module("github.com/weaveworks/eksctl", "v0.230.0")
 CLUSTER_CONFIG = yaml.safe_load((ROOT / "stacks/eksctl.yaml").read_text())

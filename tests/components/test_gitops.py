@@ -10,10 +10,10 @@ from components.gitops import Gitops, GitopsArgs
 from components.manifests import flux
 from components.settings import EVENT_TYPES
 from components.settings.gitops import ALERT_TYPES
-from tests import external_data
 from tests.components.examples import ECR
 from tests.components.manifest_assertions import at, that
 from tests.components.pulumi_mocks import ROOT, declare, is_secret
+from tests.support import external_data
 
 ALERTS = {"alert_type": "slack", "alert_address": "https://hooks.test/secret"}
 FLUX = "namespace: flux-system"

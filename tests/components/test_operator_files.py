@@ -8,7 +8,7 @@ import pytest
 from components.operator_files import OperatorFileError, ReleaseFiles, write_bundle
 from components.operator_releases import INSTALLABLE
 from tests.cluster.release_mirror import write_mirror
-from tests.tinyserver import Response, TinyServer
+from tests.support.tinyserver import Response, TinyServer
 
 (PATH,) = INSTALLABLE["cert-manager"].paths
 ORIGINAL = b'{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "one"}}'

@@ -12,7 +12,7 @@ from tests.components.pulumi_mocks import environment
 from tests.infrastructure.layout import Layout
 from tests.knative import releases
 from tests.knative.installer import Installer
-from tests.on_the_path import needs
+from tests.support.on_the_path import needs
 
 downloads = [pytest.mark.long, pytest.mark.downloads, needs("go", "kubectl")]
 

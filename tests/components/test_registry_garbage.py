@@ -8,8 +8,8 @@ from components import component_args
 from components.manifests import stores
 from components.settings import PlatformSettings
 from tests.components.manifest_assertions import variables
-from tests.distribution import CACHE, run_registry
-from tests.image_registry import digest_of
+from tests.support.distribution import CACHE, run_registry
+from tests.support.image_registry import digest_of
 
 QUIET_MINUTES, CACHE_MINUTES = 6, 49 * 60
 

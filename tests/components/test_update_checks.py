@@ -18,10 +18,10 @@ from components.version import PREVIOUS_VERSION, VERSION
 from engine import Engine, FileBackend, StackRef
 from engine.cli.deploy_commands import Deployment
 from engine.cli.main import main as run_engine
-from tests import salts
 from tests.components.examples import UNWATCHED
 from tests.components.pulumi_mocks import ROOT, declare, environment, parse
-from tests.on_the_path import needs
+from tests.support import salts
+from tests.support.on_the_path import needs
 
 SMALL = {**UNWATCHED, "serviceImage": "registry.test/control-plane:1"}
 CALLBACKS = {"outcomeCallbackUri": "http://backend.test/", "outcomeCallbackKey": "whsec_" + "B" * 32}

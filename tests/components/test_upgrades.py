@@ -27,11 +27,11 @@ from components.service import Service, ServiceArgs
 from components.settings.environment_defaults import CAPACITIES
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProviders
-from tests import salts
 from tests.components.every_key import EVERY_KEY
 from tests.components.examples import BUILD, ELSEWHERE, UNWATCHED
 from tests.components.pulumi_mocks import environment, environment_with, name_of, parse
 from tests.emulator.apiserver.server_thread import local_server
+from tests.support import salts
 
 STACK = StackRef("knative-lambda", "test")
 LOSE_EVENTS = ["deadLetterUri", "rabbitmqCluster", "rabbitmqNamespace", "rabbitmqStorageClass"]

@@ -15,11 +15,11 @@ from automation.adapters.automation_api.worker_pool import Workers
 from components.engines import AUTOMATION_API, EMBEDDED
 from engine import StackRef
 from engine.protocol import StackEngine
-from tests import salts
 from tests.contract.engines import PASSPHRASE, make_engine
 from tests.contract.fake_cloud import FakeCloud
 from tests.contract.plugin import serving
-from tests.on_the_path import explain_unusable, needs
+from tests.support import salts
+from tests.support.on_the_path import explain_unusable, needs
 
 needs_cli = needs("pulumi")
 

@@ -9,7 +9,7 @@ import uuid
 from pathlib import Path
 from typing import Any
 
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 """How long a call or a test waits for the other side."""
 

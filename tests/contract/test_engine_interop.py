@@ -8,12 +8,12 @@ import pytest
 from components.engines import AUTOMATION_API, EMBEDDED, ENGINES
 from engine import StackRef
 from engine.protocol import StackEngine
-from tests import emulated_aws, s3server
 from tests.contract import programs
 from tests.contract.conftest import needs_cli
 from tests.contract.crashing import crash
 from tests.contract.engines import make_engine, pending_operations, recorded_names, states
 from tests.contract.resources import Thing
+from tests.support import emulated_aws, s3server
 
 pytestmark = needs_cli
 

@@ -8,9 +8,9 @@ from components.manifests.build_args import EXECUTOR_COMPUTE as EXECUTOR
 from components.manifests.build_monitor import MONITOR_COMPUTE
 from components.manifests.trigger import DISPATCHER
 from doctor.capacity import ZERO, pod_requests
-from tests import external_data
 from tests.components.pulumi_mocks import environment
 from tests.docs.pages import ROOT, find_numbers, read_page, section
+from tests.support import external_data
 
 TEXT = read_page("get-started/install.md")
 DOCUMENTED = set(re.findall(r"`([a-z0-9.-]+\.[a-z]+/v\d\w*)`", TEXT))

@@ -21,7 +21,7 @@ from doctor.volumes import DEFAULT_CLASS, check_storage_class
 from kn_common.kubernetes_client.rest import NotFound
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import Like
-from tests.tinyserver import Response, TinyServer
+from tests.support.tinyserver import Response, TinyServer
 
 DOCS = Path(__file__).parents[2] / "docs"
 QUEUE, FUNCTION = ("rabbitmq.com/v1beta1", "Queue"), ("serving.knative.dev/v1", "Service")

@@ -15,10 +15,10 @@ from doctor.stack import Stack
 from engine.cli import terminal
 from engine.cli.session import GlobalFlags, Session
 from kn_common.kubernetes_client.kubeconfig import Source
-from tests import minio, salts
 from tests.automation.conftest import CODE, World
 from tests.doctor.test_checks import cluster
 from tests.doctor.test_command import ROOT
+from tests.support import minio, salts
 
 SECRET_PATH = "/api/v1/namespaces/knative-lambda-dev-stores/secrets/storage"
 CONFIG = {"environment": "dev", "stores": "cluster", "serviceImageBuild": "true"}

@@ -22,8 +22,8 @@ from tests.automation.conftest import CODE, World
 from tests.automation.storage import s3_settings
 from tests.cluster.server import USES_DEV_NAMESPACES
 from tests.emulator.objectstore.conftest import serving
-from tests.fake_s3 import FakeS3
-from tests.servers import serve_in_thread
+from tests.support.fake_s3 import FakeS3
+from tests.support.servers import serve_in_thread
 
 pytestmark = pytest.mark.usefixtures("fast_keys")
 

@@ -27,7 +27,7 @@ from kn_common.kubernetes_client.kubeconfig import Source, active_context
 from kn_lambda.scaffolding.environment_project import write_project
 from tests.cluster.private_cluster import run_control_plane
 from tests.doctor.test_checks import cluster, make_object
-from tests.tinyserver import TinyServer
+from tests.support.tinyserver import TinyServer
 
 pytestmark = pytest.mark.usefixtures("fast_keys")
 

@@ -26,7 +26,7 @@ from tests.doctor.test_checks import (
     stack,
 )
 from tests.kn_lambda.cli_helpers import Like
-from tests.public_addresses import HOST, SELF_CHECK, challenge, domain_mapping
+from tests.support.public_addresses import HOST, SELF_CHECK, challenge, domain_mapping
 
 SERVED = [("serving.knative.dev/v1beta1", "DomainMapping"), ("acme.cert-manager.io/v1", "Challenge")]
 CONTROLLER = {"app": "controller", "app.kubernetes.io/name": "knative-serving"}

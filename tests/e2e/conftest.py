@@ -23,10 +23,10 @@ from local.emulator.http_server import HttpServer
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from local.settings import tracing_environment
-from tests.discovery import make_discoverable
 from tests.kn_lambda.cli_helpers import containing, isolate_home, run_command_line
 from tests.service.otlp import Collector
-from tests.waiting import eventually_async
+from tests.support.discovery import make_discoverable
+from tests.support.waiting import eventually_async
 
 _numbers = itertools.count(1)
 

@@ -16,7 +16,7 @@ import aiohttp
 from local.api_tokens import tokens_file
 from local.processes import ROOT, Session
 from tests.kn_lambda.cli_helpers import write_files
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 OLD, NEW = "python3.11", "python3.14"
 GROUP_SIZE = 20

@@ -11,7 +11,7 @@ from local.client import SERVICES
 from local.deploy import TENANT, DeployFailed
 from tests.e2e.conftest import objects
 from tests.e2e.test_main_path import HELLO, post
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 

@@ -8,7 +8,7 @@ import pytest
 from kn_lambda.errors import Exit
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import containing, write_files
-from tests.projects import SHOP
+from tests.support.projects import SHOP
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 

@@ -5,7 +5,7 @@ import uuid
 import pytest
 
 from local.deploy import NOTIFI_TYPE_PREFIX, TENANT
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 

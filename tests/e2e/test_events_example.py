@@ -15,7 +15,7 @@ from local.client import JOBS, SERVICES, TENANT, TRIGGERS
 from local.emulator.addresses import SOURCE_BUCKET
 from tests.docs.pages import ROOT, blocks
 from tests.e2e.conftest import objects
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 

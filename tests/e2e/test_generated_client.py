@@ -12,7 +12,7 @@ import pytest
 
 from kn_lambda.sdk.archives import pack
 from local.api_tokens import tokens_file
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.asyncio(loop_scope="session"), pytest.mark.long]
 

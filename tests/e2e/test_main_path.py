@@ -20,7 +20,7 @@ from local.deploy import NOTIFI_TYPE_PREFIX, TENANT
 from local.emulator.addresses import CONTEXT_BUCKET, NAMESPACE, SOURCE_BUCKET, provide_broker_key
 from local.progress import Phase
 from tests.e2e.conftest import new_function, objects
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 

@@ -11,7 +11,7 @@ import pytest
 
 from tests.kn_lambda.cli_helpers import ROOT, containing, write_files
 from tests.runtimes import versions
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 pytestmark = [pytest.mark.asyncio(loop_scope="session"), pytest.mark.long, pytest.mark.downloads]
 

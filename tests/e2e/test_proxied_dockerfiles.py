@@ -7,7 +7,7 @@ import pytest
 
 from kn_lambda.errors import Exit
 from tests.e2e.test_public_functions import DOCKERFILE, OWN_SERVER, TOKEN
-from tests.on_the_path import needs
+from tests.support.on_the_path import needs
 
 pytestmark = [
     pytest.mark.asyncio(loop_scope="session"),

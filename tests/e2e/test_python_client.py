@@ -9,7 +9,7 @@ import pytest
 
 from kn_lambda import AccessDenied, Client, DeploymentFailed, InvocationFailed, NotFound, Pending
 from local.api_tokens import tokens_file
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 

@@ -13,9 +13,9 @@ import pytest
 
 from kn_lambda.errors import Exit
 from local.emulator.node import confinement
+from tests.support.waiting import eventually
 from tests.trials import shop
 from tests.trials.side_effects import replay_code_with_side_effects
-from tests.waiting import eventually
 
 pytestmark = [
     pytest.mark.asyncio(loop_scope="session"),

@@ -5,7 +5,7 @@ import pytest
 from local.deploy import TENANT
 from tests.e2e.conftest import objects
 from tests.kn_lambda.cli_helpers import write_files
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 

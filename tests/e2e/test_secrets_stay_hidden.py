@@ -13,7 +13,7 @@ import pytest
 
 from kn_lambda import Client, InvocationFailed
 from service.route_policy import CONTROL_PLANE_ROUTES
-from tests.waiting import eventually, eventually_async
+from tests.support.waiting import eventually, eventually_async
 
 pytestmark = [pytest.mark.asyncio(loop_scope="session"), pytest.mark.long]
 

@@ -10,7 +10,7 @@ from local.client import JOBS, SERVICES
 from local.deploy import NOTIFI_TYPE_PREFIX, TENANT
 from tests.e2e.conftest import objects
 from tests.service.otlp import values
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 

@@ -8,8 +8,8 @@ import pytest
 import pytest_asyncio
 
 from local.processes import Session
-from tests.on_the_path import needs
 from tests.runtimes.toolchains import write
+from tests.support.on_the_path import needs
 
 pytestmark = [pytest.mark.asyncio(loop_scope="session"), pytest.mark.long, pytest.mark.downloads]
 

@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from tests.runtimes.toolchains import PARSERS
-from tests.websocket_client import Rejected, open_websocket, wait_until_closed
+from tests.support.websocket_client import Rejected, open_websocket, wait_until_closed
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 

@@ -9,7 +9,7 @@ import pytest
 
 from tests.conftest import CRDS
 from tests.infrastructure import download_data
-from tests.tinyserver import Response, TinyServer
+from tests.support.tinyserver import Response, TinyServer
 
 CONTENTS = {f"{name}.yaml": json.dumps(name) for name in ("first", "second")}
 

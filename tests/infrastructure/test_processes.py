@@ -12,7 +12,7 @@ import pytest
 
 from tests.infrastructure.commands import SetupError
 from tests.infrastructure.processes import Process, Supervisor
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.skipif(not hasattr(os, "pidfd_open"), reason="the test cluster needs Linux")
 

@@ -17,7 +17,7 @@ from engine.state.encryption import new_state
 from installer.backup_file import MANIFEST, Origin, read_backup, write_backup
 from installer.backup_secrets import decrypt_secrets, encrypt_secrets
 from installer.buckets import Buckets
-from tests import minio
+from tests.support import minio
 
 ORIGIN = Origin(
     environment="dev",

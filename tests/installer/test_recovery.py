@@ -9,7 +9,7 @@ from engine.cli.exit_codes import CliError
 from installer import readiness
 from installer.service_image import ImageBuild
 from kn_common.kubernetes_client.rest import Forbidden, NotFound
-from tests.tinyserver import Response, TinyServer
+from tests.support.tinyserver import Response, TinyServer
 
 IMAGE = f"registry.test/builder:1@sha256:{'a' * 64}"
 JOB = "/apis/batch/v1/namespaces/own/jobs/build"

@@ -21,7 +21,7 @@ from kn_lambda.errors import CommandError
 from kn_lambda.main import _resolve_command, main
 from kn_lambda.terminal.flags import build_parser
 from tests.automation import tables
-from tests.servers import serve_in_thread
+from tests.support.servers import serve_in_thread
 
 ROOT = Path(__file__).parents[2]
 PYTHON = "def handler(event): ...\n"

@@ -27,7 +27,7 @@ from tests.kn_lambda.cli_helpers import (
     stream,
     write_files,
 )
-from tests.on_the_path import PYTHON_SHEBANG
+from tests.support.on_the_path import PYTHON_SHEBANG
 
 DONE, END = json_response(status="done"), stream(end={})
 RETRY_NOW, HTML = {"retry-after": "0"}, {"content-type": "text/html"}

@@ -10,7 +10,7 @@ import pytest
 
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import ROOT, json_response, write_files
-from tests.on_the_path import needs
+from tests.support.on_the_path import needs
 
 PROGRAM = f"""#!/bin/sh
 [ "$1" = __complete ] || {{ echo "<$*>"; exit; }}

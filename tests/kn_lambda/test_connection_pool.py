@@ -15,9 +15,9 @@ import pytest
 
 from kn_lambda import Client, Unavailable
 from kn_lambda.api import connection_pool
-from tests import certificate_authority
 from tests.kn_lambda.cli_helpers import ROOT
-from tests.servers import serve_in_thread
+from tests.support import certificate_authority
+from tests.support.servers import serve_in_thread
 
 NAME, TOKEN = "acme/parser", "backend-0123456789abcdef"
 FORKING_BACKEND = f"""

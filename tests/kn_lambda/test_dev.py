@@ -24,9 +24,9 @@ from kn_lambda.errors import Exit
 from kn_lambda.project.project_files import list_files
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import CALL, Like, containing, ctrl_c, handlers, write_files
-from tests.on_the_path import needs
-from tests.registries import serving
 from tests.runtimes.versions import Missing, packages
+from tests.support.on_the_path import needs
+from tests.support.registries import serving
 
 REAL_HOME = str(Path.home())
 

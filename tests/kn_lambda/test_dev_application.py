@@ -17,10 +17,10 @@ from kn_lambda.errors import Exit
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import containing, handlers, write_files
 from tests.kn_lambda.dev_helpers import AVAILABLE, Dev, post
-from tests.on_the_path import needs
 from tests.runtimes.toolchains import PARSERS
-from tests.waiting import eventually
-from tests.websocket_client import open_websocket
+from tests.support.on_the_path import needs
+from tests.support.waiting import eventually
+from tests.support.websocket_client import open_websocket
 
 SHOP = {
     ".env": "GREETING='from the root'\nCURRENCY=EUR\nPORT=1\n",

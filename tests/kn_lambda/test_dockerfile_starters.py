@@ -12,8 +12,8 @@ from kn_lambda.errors import Exit
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import handlers, write_files
 from tests.kn_lambda.dev_helpers import post
-from tests.on_the_path import needs
 from tests.runtimes.go.entrypoints import FOLDER
+from tests.support.on_the_path import needs
 
 OWN_ENVIRONMENT = dict(os.environ)
 """Tests of the CLI replace HOME, where the toolchains and their caches are."""

@@ -24,7 +24,7 @@ from tests.kn_lambda.cli_helpers import (
     write_files,
     write_platform_files,
 )
-from tests.on_the_path import needs
+from tests.support.on_the_path import needs
 
 SECRET = "function-shop-hello"
 

@@ -17,7 +17,7 @@ from kn_lambda.scaffolding import environment_project
 from tests.components.pulumi_mocks import parse
 from tests.kn_lambda.cli_helpers import ROOT, write_files
 from tests.kn_lambda.installation import UV, Installed, build_wheel
-from tests.on_the_path import needs
+from tests.support.on_the_path import needs
 
 RUN_WITH_MOCKS = """
 import runpy

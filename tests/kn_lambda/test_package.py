@@ -17,7 +17,7 @@ from kn_lambda.commands import env
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import ROOT, write_files
 from tests.kn_lambda.installation import UV, Installed, build_wheel
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 
 @pytest.fixture(scope="module")

@@ -20,7 +20,7 @@ from kn_lambda import (
 )
 from kn_lambda.sdk import archives
 from tests.kn_lambda.cli_helpers import ROOT, write_files
-from tests.tinyserver import Response, TinyServer
+from tests.support.tinyserver import Response, TinyServer
 
 NAME, TOKEN = "acme/parser", "backend-0123456789abcdef"
 BUSY = Response(503, {"error": "storage is unavailable"}, {"Retry-After": "1"})

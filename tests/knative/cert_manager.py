@@ -5,10 +5,10 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-from tests.certificate_authority import Authority
 from tests.cluster.server import Manifest, RequestRejected, Server, path_of
 from tests.knative import releases
 from tests.knative.installer import Installer
+from tests.support.certificate_authority import Authority
 
 ISSUER = "tests"
 _WEBHOOKS = "/apis/admissionregistration.k8s.io/v1/{}webhookconfigurations"

@@ -15,7 +15,6 @@ from components.platform import Platform
 from components.settings import PlatformSettings
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
-from tests import minio
 from tests.cluster.server import Server
 from tests.infrastructure import cluster, debian
 from tests.infrastructure.commands import require_program, require_root
@@ -31,8 +30,9 @@ from tests.node.environment import DEPLOYER, TOKEN, Environment
 from tests.node.images import TOOLS, Builder, Images
 from tests.node.relay import Relay
 from tests.node.storage import DEFAULT_BUCKETS
-from tests.registries import Registries
-from tests.waiting import eventually
+from tests.support import minio
+from tests.support.registries import Registries
+from tests.support.waiting import eventually
 
 
 @pytest.fixture(scope="session")

@@ -5,7 +5,7 @@ from typing import Any
 from urllib.error import HTTPError
 
 from tests.node.environment import DEPLOYER, IDS, Environment
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 DOMAIN = "fn.example.com"
 API_HOST = "lambda.example.org"

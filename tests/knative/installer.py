@@ -12,7 +12,7 @@ from tests.infrastructure.commands import SetupError, run
 from tests.infrastructure.layout import Layout
 from tests.knative import manifests, programs
 from tests.knative.manifests import Manifest
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 
 class Installer:

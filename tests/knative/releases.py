@@ -9,12 +9,12 @@ from pathlib import Path
 
 from components.knative_versions import PINNED_VERSION, load_releases
 from components.operator_releases import INSTALLABLE
-from tests import external_data
 from tests.cluster.release_mirror import make_definition
 from tests.knative import manifests
 from tests.knative.installer import Installer
 from tests.knative.manifests import Manifest
 from tests.knative.programs import CLUSTER_OPERATOR, OPERATOR, TOPOLOGY_OPERATOR, Module
+from tests.support import external_data
 
 EVENTING_RABBITMQ_FOLDER = Path(os.environ.get("EVENTING_RABBITMQ") or "/nonexistent")
 """Has eventing-rabbitmq's programs, and `rabbitmq-broker.yaml`."""

@@ -10,8 +10,8 @@ import pytest
 
 from tests.knative import gateway
 from tests.knative.functions import DOMAIN, SECONDS, TENANT
-from tests.waiting import eventually
-from tests.websocket_client import Rejected, open_websocket
+from tests.support.waiting import eventually
+from tests.support.websocket_client import Rejected, open_websocket
 
 TOKEN = secrets.token_hex(16)
 AUTHORIZED = {"Authorization": f"Bearer {TOKEN}"}

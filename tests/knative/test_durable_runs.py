@@ -5,7 +5,7 @@ from importlib.metadata import version
 from kn_lambda.errors import Exit
 from tests.knative.functions import SECONDS
 from tests.node.public_packages import mirror_dependencies
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 SDK = "aws-durable-execution-sdk-python"
 WORKFLOW = """import json

@@ -1,7 +1,7 @@
 """Events that pass through RabbitMQ and the consumer."""
 
 from tests.knative.functions import SECONDS
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 BILLING = """def handler(order):
     return {"specversion": "1.0", "type": "invoice.created", "data": {"order": order["order"], "total": 12}}

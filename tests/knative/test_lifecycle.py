@@ -6,7 +6,7 @@ from functools import partial
 from kn_lambda.errors import Exit
 from tests.knative import gateway
 from tests.knative.functions import SECONDS, Function
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 SERVING = "/apis/serving.knative.dev/v1"
 

@@ -9,7 +9,7 @@ from tests.knative import gateway
 from tests.knative.functions import API_HOST, DOMAIN, SECONDS, TENANT
 from tests.node.environment import DEPLOYER
 from tests.node.servers import applied
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 HOST = f"{TENANT}-shop.{DOMAIN}"
 MAPPING = f"/apis/serving.knative.dev/v1beta1/namespaces/{{}}/domainmappings/{HOST}"

@@ -3,7 +3,7 @@
 from collections import Counter
 
 from tests.knative.functions import SECONDS, TENANT, Function
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 OLD, NEW = (f"def handler(event):\n    return {word!r}\n" for word in ("old", "new"))
 

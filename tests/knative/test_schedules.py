@@ -1,7 +1,7 @@
 """Schedules without Knative Eventing: CronJobs whose pods send events to the consumer."""
 
 from tests.knative.functions import SECONDS
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 HANDLER = """def handler(event, context):
     return [event["report"], context.metadata["schedule"]]

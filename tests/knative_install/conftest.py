@@ -32,7 +32,7 @@ from tests.knative_install.workstation import Workstation
 from tests.node import servers
 from tests.node.images import ROOT, RUN_PREFIX, Builder, provide_python_archive
 from tests.node.public_packages import download_wheels
-from tests.registries import serving
+from tests.support.registries import serving
 
 MIRROR = f"{REGISTRY}/{RUN_PREFIX}"
 DURABLE_SDK = f"aws-durable-execution-sdk-python=={version('aws-durable-execution-sdk-python')}\n"

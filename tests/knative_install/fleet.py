@@ -14,7 +14,7 @@ from kn_lambda import Client
 from tests.cluster.server import Server
 from tests.infrastructure.layout import HOST_IP, Layout
 from tests.knative.installer import Installer
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 NAMESPACE = "knative-lambda-dev"
 SECONDS = 420

@@ -13,7 +13,7 @@ from tests.infrastructure.layout import Layout
 from tests.knative.installer import Installer
 from tests.knative_install.fleet import SECONDS
 from tests.knative_install.test_fleet import deploy, fleet, publish, tenant  # noqa: F401
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.knative
 

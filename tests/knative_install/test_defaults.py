@@ -14,7 +14,7 @@ from components.knative_versions import PINNED_VERSION, load_releases
 from components.settings.delivery import EVENT_TYPES
 from tests.knative.releases import EVENTING_RABBITMQ_FOLDER
 from tests.knative_install.conftest import DURABLE_SDK
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 NEEDS_TRIGGERS = pytest.mark.skipif(
     not (EVENTING_RABBITMQ_FOLDER / "rabbitmq-broker.yaml").exists(),

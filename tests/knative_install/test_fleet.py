@@ -12,7 +12,7 @@ from components.manifests.containers import parse_millicores
 from kn_lambda import ClientError, Pending, Unavailable
 from tests.knative_install.conftest import DURABLE_SDK
 from tests.knative_install.fleet import NAMESPACE, SECONDS, Fleet
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.knative
 

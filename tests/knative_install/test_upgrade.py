@@ -11,8 +11,8 @@ from tests.knative_install.conftest import DURABLE_SDK
 from tests.knative_install.test_defaults import NAMESPACE, NEEDS_TRIGGERS, SECONDS, WORKFLOW, list_items
 from tests.knative_install.workstation import Workstation
 from tests.node.public_packages import download_wheels
-from tests.releases import PREVIOUS, extract_release
-from tests.waiting import eventually
+from tests.support.releases import PREVIOUS, extract_release
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.knative
 

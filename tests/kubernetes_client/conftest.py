@@ -9,8 +9,8 @@ import pytest
 from kn_common.kubernetes_client import transport
 from kn_common.kubernetes_client.kubeconfig import Connection
 from kn_common.kubernetes_client.rest import Client
-from tests.certificates import Certificate
-from tests.tinyserver import Response, TinyServer
+from tests.support.certificates import Certificate
+from tests.support.tinyserver import Response, TinyServer
 
 
 @pytest.fixture

@@ -19,8 +19,8 @@ from kn_common.kubernetes_client.kubeconfig import (
 )
 from kn_common.kubernetes_client.rest import Client
 from tests.kubernetes_client.conftest import CONFIG
-from tests.on_the_path import PYTHON_SHEBANG
-from tests.tinyserver import Response, TinyServer
+from tests.support.on_the_path import PYTHON_SHEBANG
+from tests.support.tinyserver import Response, TinyServer
 
 TEXT = json.dumps(CONFIG)
 

@@ -11,7 +11,7 @@ from kn_common.kubernetes_client import progress
 from kn_common.kubernetes_client.kubeconfig import Connection
 from kn_common.kubernetes_client.rest import ApiError, Client, Unreachable
 from tests.kubernetes_client.conftest import make_hang
-from tests.tinyserver import Response, TinyServer, status
+from tests.support.tinyserver import Response, TinyServer, status
 
 pytestmark = pytest.mark.virtual_clock
 

@@ -9,8 +9,8 @@ import pytest
 
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import Client, Unreachable
-from tests.certificates import Certificate
-from tests.tinyserver import Response, TinyServer
+from tests.support.certificates import Certificate
+from tests.support.tinyserver import Response, TinyServer
 
 
 def encoded(data):

@@ -11,7 +11,7 @@ from tests.lifecycle.checker import play
 from tests.lifecycle.commands import parse, show
 from tests.lifecycle.test_sequences import SEQUENCES
 from tests.lifecycle.world import World
-from tests.on_the_path import needs
+from tests.support.on_the_path import needs
 
 SAMPLE = (
     "deploy v1 file:secret=1; deploy v2 --canary; rotate; promote 30; rollback; resend",

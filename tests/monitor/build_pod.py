@@ -9,8 +9,8 @@ import time
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from tests.tinyserver import Response, TinyServer
-from tests.waiting import SECONDS, eventually
+from tests.support.tinyserver import Response, TinyServer
+from tests.support.waiting import SECONDS, eventually
 
 DIGEST = "sha256:" + "ab" * 32
 POD_PATH = "/api/v1/namespaces/knative-lambda-local/pods/kaniko-build-acme-p1-x"

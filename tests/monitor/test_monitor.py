@@ -17,11 +17,11 @@ import pytest
 from components.manifests.scan import SCRIPT
 from monitor import caller
 from tests.automation.tables import cases
-from tests.certificates import Certificate
 from tests.monitor.build_pod import DIGEST, RUNNING, ApiServer, Broker, Monitor, pod, terminated_state
 from tests.monitor.trivy_report import SBOM, install_fake_trivy, report, vulnerability
-from tests.tinyserver import Response, TinyServer
-from tests.virtual_clock import VirtualClock
+from tests.support.certificates import Certificate
+from tests.support.tinyserver import Response, TinyServer
+from tests.support.virtual_clock import VirtualClock
 
 IMAGE = "registry.example/knative-lambdas:acme-p1-12345678"
 BUILT, FAILED = (

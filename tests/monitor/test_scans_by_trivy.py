@@ -12,9 +12,9 @@ from components.manifests import rescan, scan
 from components.manifests.containers import plain_values
 from components.settings.scan import ScanSettings
 from monitor import trivy
-from tests.image_registry import digest_of, serving
 from tests.monitor.trivy_database import MEDIA_TYPE, archive, tar_archive
-from tests.on_the_path import needs
+from tests.support.image_registry import digest_of, serving
+from tests.support.on_the_path import needs
 
 pytestmark = needs("trivy")  # 0.70 or newer
 

@@ -7,7 +7,7 @@ trivy.dev, docs/supply-chain/sbom (CycloneDX).
 import json
 from pathlib import Path
 
-from tests.on_the_path import PYTHON_SHEBANG
+from tests.support.on_the_path import PYTHON_SHEBANG
 
 
 def vulnerability(id="CVE-2024-0001", severity="HIGH", fixed="", package="openssl", installed="3.0.1"):

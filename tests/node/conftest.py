@@ -22,7 +22,6 @@ from components.settings import PlatformSettings
 from components.settings.stack_configuration import KEYS
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
-from tests import certificate_authority
 from tests.cluster.server import Server
 from tests.node import diagnostics, servers
 from tests.node.environment import DEPLOYER, TOKEN, Environment
@@ -32,8 +31,9 @@ from tests.node.private_registry import running as run_private_registry
 from tests.node.relay import DEAD_LETTERS, Relay, ready_triggers, running
 from tests.node.storage import KEY, Storage
 from tests.node.storage import running as run_storage
-from tests.registries import Registries, serving
-from tests.waiting import eventually
+from tests.support import certificate_authority
+from tests.support.registries import Registries, serving
+from tests.support.waiting import eventually
 
 REGISTRY = os.environ.get("NODE_REGISTRY", "10.200.0.1:5000")
 """A plain HTTP registry, at the address by which pods reach this machine."""

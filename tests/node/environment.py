@@ -18,7 +18,7 @@ from tests.cluster.pods import pod
 from tests.cluster.server import Server
 from tests.node.relay import Delivered, Relay
 from tests.node.storage import DEFAULT_BUCKETS, Buckets
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 TOKEN = "a token of the tests"
 """A token with read permission."""

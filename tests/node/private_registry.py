@@ -19,7 +19,7 @@ from automation.adapters.registry_credentials import create_repository_client
 from components import naming
 from kn_common.ports import reserve_port
 from tests.infrastructure.layout import Layout
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 FUNCTIONS = "functions"
 LAYER_CACHE = naming.cache_repository("dev")

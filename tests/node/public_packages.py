@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from tests.registries import Registries, npm_package
+from tests.support.registries import Registries, npm_package
 
 
 def mirror_dependencies(registries: Registries, project: Path, folder: Path) -> None:

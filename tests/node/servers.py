@@ -10,7 +10,7 @@ import yaml
 
 from tests.cluster.server import Manifest, Server, path_of
 from tests.node.environment import is_ready
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 PROGRAMS = ("coredns", "postgresql", "redis-server", "mailpit")
 """Packages of conda-forge."""

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import boto3
 
 from components import naming
-from tests import minio
+from tests.support import minio
 
 KEY = {"aws_access_key_id": minio.USER, "aws_secret_access_key": minio.SECRET, "region_name": "us-west-2"}
 

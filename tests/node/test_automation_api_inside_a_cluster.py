@@ -12,7 +12,7 @@ from tests.infrastructure import pulumi_cli
 from tests.node.conftest import REGISTRY, Make
 from tests.node.environment import DEPLOYER, IDS, Environment
 from tests.node.images import Builder, Images
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 SERVICES = "/apis/serving.knative.dev/v1/namespaces/{}/services"
 TRIGGERS = "/apis/eventing.knative.dev/v1/namespaces/{}/triggers"

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from kn_lambda.errors import Exit
 from tests.node.environment import Environment
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 
 def test_deploy_describe_and_delete(environment: Environment, tmp_path: Path) -> None:

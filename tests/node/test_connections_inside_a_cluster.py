@@ -17,7 +17,7 @@ from tests.cluster.server import RequestRejected, Server
 from tests.components.manifests import test_network_policies as table
 from tests.components.netpol import OURS, Address, Pod, network_args
 from tests.node.images import Images
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 PODS = {
     **table.PODS,

@@ -21,8 +21,8 @@ from tests.node.environment import Environment
 from tests.node.fake_serving import serving
 from tests.node.images import Images
 from tests.node.storage import KEY, Storage
-from tests.registries import Registries
-from tests.waiting import eventually
+from tests.support.registries import Registries
+from tests.support.waiting import eventually
 
 PYTHON = """
 import smtplib

@@ -22,7 +22,7 @@ from tests.node.environment import Environment
 from tests.node.executor import Registry
 from tests.node.relay import Delivered
 from tests.node.storage import Storage
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 DEADLINE_SECONDS = 100
 CODE = {"parser.py": "def handler(event):\n    return 1\n"}

@@ -12,8 +12,8 @@ import pytest
 
 from tests.node.conftest import FUNCTIONS, REGISTRY
 from tests.node.environment import Environment
-from tests.registries import MODULE, go_sum
-from tests.waiting import eventually
+from tests.support.registries import MODULE, go_sum
+from tests.support.waiting import eventually
 
 WITH_A_PACKAGE = {
     "python": {

@@ -4,8 +4,8 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.node.environment import Environment
-from tests.projects import PROJECTS
-from tests.waiting import eventually
+from tests.support.projects import PROJECTS
+from tests.support.waiting import eventually
 
 SERVING = "/apis/serving.knative.dev/v1/namespaces/{}/services"
 

@@ -14,7 +14,7 @@ from components.manifests.knative import GATEWAY_LABELS
 from tests.cluster.server import RequestRejected, Server
 from tests.node.conftest import Make
 from tests.node.images import Images
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 SERVING = "/apis/serving.knative.dev/v1/namespaces/{}/services"
 MAPPINGS = "/apis/serving.knative.dev/v1beta1/namespaces/{}/domainmappings"

@@ -4,9 +4,9 @@ from functools import partial
 
 from tests.node.conftest import HOST, Make
 from tests.node.fake_serving import serving
+from tests.support.waiting import eventually
 from tests.trials import shop
 from tests.trials.side_effects import replay_code_with_side_effects
-from tests.waiting import eventually
 
 
 def test_replay_has_no_network_or_file_effects(make: Make, names, tmp_path) -> None:

@@ -14,7 +14,7 @@ import pytest
 
 from tests.node.conftest import REAL_EXECUTOR, REGISTRY, Make
 from tests.node.environment import Environment
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 REUSE_MESSAGE = "with the new code; no build is needed"
 

@@ -9,7 +9,7 @@ from tests.node.conftest import FUNCTIONS, REGISTRY, Make
 from tests.node.environment import TOKEN, Environment
 from tests.node.fake_serving import serving
 from tests.node.images import Images
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 CODE = "def handler(event):\n    return 1\n"
 VULNERABLE = f"{CODE}# vulnerable\n"

@@ -13,14 +13,14 @@ import urllib3
 from components import naming
 from components.manifests import kaniko
 from components.manifests.metadata import platform_labels
-from tests import minio
 from tests.cluster.server import RequestRejected
 from tests.node import build_probe, function_probe
 from tests.node.environment import Environment
 from tests.node.fake_serving import serving
 from tests.node.private_registry import FUNCTIONS, LAYER_CACHE, PrivateRegistry
 from tests.node.test_reused_images_inside_a_cluster import REUSE_MESSAGE, deploy_and_wait, finished_build
-from tests.waiting import eventually
+from tests.support import minio
+from tests.support.waiting import eventually
 
 DOCKERFILE = """\
 FROM {base}

@@ -20,9 +20,9 @@ from tests.node.fake_serving import serving
 from tests.node.images import ROOT, Builder, Images
 from tests.node.relay import ready_triggers, running
 from tests.node.storage import KEY, Storage
-from tests.registries import Registries
-from tests.releases import PREVIOUS, extract_release
-from tests.waiting import eventually
+from tests.support.registries import Registries
+from tests.support.releases import PREVIOUS, extract_release
+from tests.support.waiting import eventually
 
 SECRETS = {
     "storageSecretAccessKey": KEY["aws_secret_access_key"],

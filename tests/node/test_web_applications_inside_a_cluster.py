@@ -10,8 +10,8 @@ from tests.node import public_packages
 from tests.node.conftest import Make
 from tests.node.environment import Environment
 from tests.node.web_projects import WEB_PROJECTS
-from tests.registries import Registries
-from tests.waiting import eventually
+from tests.support.registries import Registries
+from tests.support.waiting import eventually
 
 SERVING = "/apis/serving.knative.dev/v1/namespaces/{}/services"
 

@@ -11,7 +11,6 @@ from collections.abc import Iterator
 import pytest
 
 from components import naming
-from tests import minio
 from tests.infrastructure.layout import HOST_IP, REGISTRY, Layout
 from tests.infrastructure.workers import Worker
 from tests.knative.conftest import conda_prefix, prerequisites, pytest_itemcollected, server
@@ -26,6 +25,7 @@ from tests.knative_install.conftest import (
 )
 from tests.production import functions
 from tests.production.environment import WORKERS, Environment
+from tests.support import minio
 
 
 @pytest.fixture(scope="session")

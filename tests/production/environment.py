@@ -7,7 +7,7 @@ from tests.cluster.server import Manifest, Server
 from tests.infrastructure.layout import Layout
 from tests.knative.installer import Installer
 from tests.node.environment import is_ready
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 NAMESPACE = "knative-lambda-prd"
 WORKERS = (2, 3)

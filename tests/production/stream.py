@@ -19,7 +19,7 @@ from components import naming
 from components.manifests.knative import SERVING
 from tests.knative.gateway_server import INTERNAL_SERVICE
 from tests.production.environment import NAMESPACE, SECONDS, Environment
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 _PERIOD_SECONDS = {"http": 1, "event": 2, "durable": 20}
 _RECEIVERS = {"http": (), "event": ("sink", "single"), "durable": ("flow",)}

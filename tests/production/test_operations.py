@@ -9,7 +9,7 @@ from tests.infrastructure.layout import NODE_NAME
 from tests.infrastructure.workers import Worker
 from tests.production.environment import NAMESPACE, SECONDS, WORKERS
 from tests.production.stream import Stream
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.knative, pytest.mark.production]
 

@@ -12,11 +12,11 @@ import uuid
 
 import pytest
 
-from tests import salts
-from tests.discovery import make_discoverable
 from tests.kn_lambda.cli_helpers import ROOT, isolate_home, run_command_line, write_files
 from tests.pulumi_resource.stacks import ENGINE, Stack
-from tests.waiting import eventually
+from tests.support import salts
+from tests.support.discovery import make_discoverable
+from tests.support.waiting import eventually
 
 MAKE_RUN = """
 import json, sys

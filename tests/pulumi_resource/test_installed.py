@@ -14,8 +14,8 @@ from components.version import VERSION
 from engine.cli.main import main as run_engine
 from tests.kn_lambda.cli_helpers import ROOT, write_files
 from tests.kn_lambda.installation import UV, build_wheel
-from tests.on_the_path import needs
 from tests.pulumi_resource.stacks import files_containing
+from tests.support.on_the_path import needs
 
 pytestmark = pytest.mark.long
 

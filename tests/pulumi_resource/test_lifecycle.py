@@ -11,9 +11,9 @@ import pytest
 from kn_lambda.api.connection import connect_service
 from kn_lambda.api.function_secrets import ClusterSecret, SecretOwner
 from tests.kn_lambda.cli_helpers import write_files
-from tests.on_the_path import needs
 from tests.pulumi_resource.stacks import ENGINE, PULUMI, files_containing
-from tests.waiting import eventually
+from tests.support.on_the_path import needs
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("tenant")]
 both_command_lines = pytest.mark.parametrize(

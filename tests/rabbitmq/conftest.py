@@ -32,12 +32,12 @@ from components import naming
 from components.manifests import rabbitmq_cluster, rabbitmq_topology
 from components.topology import TopologyArgs
 from kn_common.ports import reserve_port
-from tests import certificate_authority
-from tests.loopback import own_address
 from tests.rabbitmq.sinks import TOKEN, Forked, Sink
 from tests.rabbitmq.subscribers import Subscriber
-from tests.servers import serve_in_thread
-from tests.waiting import eventually
+from tests.support import certificate_authority
+from tests.support.loopback import own_address
+from tests.support.servers import serve_in_thread
+from tests.support.waiting import eventually
 
 # Debian's program in /usr/sbin would start the system's server, as another user.
 FOLDERS = [*(one for one in os.get_exec_path() if not one.endswith("/sbin")), "/usr/lib/rabbitmq/bin"]

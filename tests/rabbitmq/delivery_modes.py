@@ -28,7 +28,7 @@ from tests.rabbitmq.conftest import ARGS, Operator, dead_letter_variables, virtu
 from tests.rabbitmq.knative import PROGRAMS, Broker
 from tests.rabbitmq.senders import list_backlogs
 from tests.rabbitmq.sinks import ROOT, Sink, list_dead_letters
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 CALLBACK_KEY = "whsec_" + "k" * 32
 

@@ -4,7 +4,7 @@ import json
 
 from automation.invocations.routing_decisions import MEDIA_TYPE
 from components.manifests.function import START_EVENT
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 DEFERRED = 'knative_lambda_delivery_deferrals_total{receiver="function"}'
 DROPPED = 'knative_lambda_deliveries_total{outcome="dropped",receiver="nobody"}'

@@ -5,7 +5,7 @@ import json
 import threading
 from collections import Counter
 
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 
 class Subscriber(http.server.ThreadingHTTPServer):

@@ -17,7 +17,7 @@ from tests.rabbitmq.conftest import ARGS, Operator
 from tests.rabbitmq.senders import path
 from tests.rabbitmq.sinks import ids, list_dead_letters
 from tests.rabbitmq.test_consumer_overload import flood, limit  # noqa: F401 - fixtures
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 INTERNAL = internal_queue(ARGS.events_queue)
 QUEUES = (backlog_queue(ARGS.events_queue, "lambda-acme-slow"), f"{ARGS.namespace}.lambda-acme-slow.1f")

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from automation.dead_letters import rabbitmq_connections
-from tests import certificate_authority
 from tests.rabbitmq.conftest import serving
+from tests.support import certificate_authority
 
 
 @pytest.fixture(scope="module")

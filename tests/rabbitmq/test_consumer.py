@@ -13,7 +13,7 @@ from tests.rabbitmq.conftest import ARGS, TYPE, Operator
 from tests.rabbitmq.proxy import Proxy
 from tests.rabbitmq.senders import invoke, list_backlogs, path, post
 from tests.rabbitmq.sinks import Forked, spawn
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 START = "network.notifi.lambda.parser.start"
 

@@ -25,7 +25,7 @@ from tests.rabbitmq.senders import (
     queue_depths,
     start_two,
 )
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 RESPONSE = "io.knative.lambda.response.success"
 

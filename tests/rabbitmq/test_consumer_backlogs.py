@@ -18,7 +18,7 @@ from tests.rabbitmq.senders import (
     queue_depths,
     start_two,
 )
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 QUEUE = backlog_queue(ARGS.events_queue, "lambda-acme-busy")
 

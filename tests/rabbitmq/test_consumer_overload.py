@@ -13,7 +13,7 @@ from components.manifests.function import START_EVENT
 from components.manifests.rabbitmq_topology import internal_queue
 from tests.rabbitmq.conftest import ARGS
 from tests.rabbitmq.senders import decide, invoke, list_backlogs, path, post
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 POLICIES = {
     "events": ARGS.events_queue,

@@ -13,12 +13,12 @@ import pytest
 from components.manifests.function import START_EVENT
 from kn_common.ports import reserve_port
 from tests.node.servers import install
-from tests.on_the_path import needs
 from tests.rabbitmq import delivery_modes
 from tests.rabbitmq.subscribers import Subscriber
 from tests.runtimes.toolchains import write
-from tests.servers import serve_in_thread
-from tests.waiting import eventually
+from tests.support.on_the_path import needs
+from tests.support.servers import serve_in_thread
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.downloads, needs("micromamba", "node", "npm")]
 

@@ -9,7 +9,7 @@ import pytest
 
 from tests.rabbitmq.conftest import ARGS
 from tests.rabbitmq.sinks import LETTER, ids, list_dead_letters
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 POISON = f"{ARGS.dead_letter_queue}-poison"
 ADDED = ("knativeerrorcode", "knativeerrordest", "knativeerrordata")

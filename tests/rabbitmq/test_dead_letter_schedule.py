@@ -3,7 +3,7 @@
 import pytest
 
 from tests.rabbitmq.sinks import ids, list_dead_letters
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 
 def test_schedule_replays_only_transient_failures(start, taker):

@@ -15,7 +15,7 @@ from tests.rabbitmq.senders import list_backlogs, path, post
 from tests.rabbitmq.sinks import LETTER, PLATFORM_LETTER, ids, list_dead_letters
 from tests.rabbitmq.test_consumer_overload import REPLY
 from tests.rabbitmq.test_consumer_overload import limit as limit
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 SHARES = {"DLQ_MAX_LENGTH": "10"}
 INVOCATION = {"ce-type": START_EVENT, "ce-subject": "pay", "ce-knativeerrordest": ""}

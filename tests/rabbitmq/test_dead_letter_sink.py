@@ -15,7 +15,7 @@ from components.manifests.function import START_EVENT
 from components.naming import incoming_queue
 from tests.rabbitmq.conftest import ARGS, PASSWORD
 from tests.rabbitmq.sinks import LETTER, PLATFORM_LETTER, Forked, spawn
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 QUEUE = ARGS.dead_letter_queue
 

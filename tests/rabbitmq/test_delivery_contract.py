@@ -14,8 +14,8 @@ import pytest
 from components.manifests.function import START_EVENT
 from tests.rabbitmq import delivery_modes
 from tests.rabbitmq.subscribers import Subscriber
-from tests.servers import serve_in_thread
-from tests.waiting import eventually
+from tests.support.servers import serve_in_thread
+from tests.support.waiting import eventually
 
 CODE = """
 import json

@@ -7,7 +7,7 @@ from automation.dead_letters.stores import DeadLetterQueue
 from benchmarks.parsers.environment import start_environment
 from service.dead_letters.settings import read
 from tests.rabbitmq.test_parser_stream import Stream
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 
 async def test_each_tenant_has_its_own_answer_for_a_block(rabbit, tmp_path):

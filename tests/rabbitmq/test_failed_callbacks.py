@@ -11,8 +11,8 @@ from components.manifests.broker import RETRIES
 from components.manifests.function import START_EVENT
 from tests.rabbitmq import delivery_modes
 from tests.rabbitmq.test_delivery_contract import command, create_headers
-from tests.servers import serve_in_thread
-from tests.waiting import eventually
+from tests.support.servers import serve_in_thread
+from tests.support.waiting import eventually
 
 
 class Backend(http.server.ThreadingHTTPServer):

@@ -14,7 +14,7 @@ from components.manifests.rabbitmq_topology import DEAD_LETTERS, internal_queue
 from tests.automation.dead_letters.test_dead_letters import binary, stored
 from tests.rabbitmq.conftest import ARGS
 from tests.rabbitmq.sinks import list_dead_letters
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 
 @pytest.fixture

@@ -23,7 +23,7 @@ from tests.node import relay
 from tests.rabbitmq.conftest import ARGS
 from tests.rabbitmq.knative import PROGRAMS, Broker
 from tests.runtimes.toolchains import toolchains
-from tests.waiting import eventually, eventually_async
+from tests.support.waiting import eventually, eventually_async
 
 ABSENT = f"{PROGRAMS} names no folder with `ingress` and `dispatcher` of eventing-rabbitmq"
 pytestmark = pytest.mark.skipif(not os.environ.get(PROGRAMS), reason=ABSENT)

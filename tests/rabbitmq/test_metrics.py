@@ -9,7 +9,7 @@ from tests.alerts import prometheus
 from tests.components.examples import SCOPE
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
 from tests.components.manifests.observability.promql import selectors
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 
 @pytest.mark.parametrize("ca_secret", ["", "rabbitmq-ca"], ids=["without TLS", "with TLS"])

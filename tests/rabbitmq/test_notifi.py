@@ -19,7 +19,7 @@ from local.processes import Session
 from tests.docs.pages import blocks, read_page
 from tests.e2e.conftest import Scheduler
 from tests.rabbitmq.conftest import PASSWORD
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 GUIDE = read_page("guides/notifi.md")
 

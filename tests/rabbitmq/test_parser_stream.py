@@ -21,7 +21,7 @@ from kn_lambda import Client, ClientError
 from local.api_tokens import tokens_file
 from local.processes import ROOT
 from tests.rabbitmq.test_consumer_overload import POLICIES
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 HEALTHY = ("healthy-1", "healthy-2")
 QUEUE_LENGTH = 45

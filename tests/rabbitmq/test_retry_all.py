@@ -8,7 +8,7 @@ import httpx
 from benchmarks.parsers.backend import BLOCK_TYPE
 from benchmarks.parsers.environment import CONTROL_PLANE, start_environment
 from tests.rabbitmq.test_parser_stream import Stream
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 BURST = 60
 SYNCHRONOUS = 3

@@ -5,7 +5,7 @@ import pytest
 from tests.rabbitmq import delivery_modes
 from tests.rabbitmq.test_delivery_contract import deploy, find_invocations, send
 from tests.rabbitmq.test_delivery_contract import witness as witness
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 
 @pytest.mark.parametrize("mode", ["emulator", "amqp", "triggers"])

@@ -6,7 +6,7 @@ from aio_pika.exceptions import AMQPError, ChannelInvalidStateError
 
 from components.manifests import rabbitmq_topology
 from tests.rabbitmq.conftest import ARGS, PASSWORD
-from tests.waiting import eventually, eventually_async
+from tests.support.waiting import eventually, eventually_async
 
 EVENT = b'{"specversion":"1.0"}'
 LIMITED_TO_TWO = {"pattern": ".*", "apply-to": "queues", "priority": 99, "definition": None}

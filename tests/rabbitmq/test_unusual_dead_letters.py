@@ -15,7 +15,7 @@ from automation.events.size_limits import MAX_DELIVERY_BYTES
 from components.manifests.dead_letters import COMPUTE
 from tests.rabbitmq.conftest import ARGS, TYPE
 from tests.rabbitmq.sinks import LETTER, ids, list_dead_letters, spawn
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 FLAGS = commands.Basic.Properties.flags
 MICROSECONDS = struct.pack(">Q", 1_800_000_000_000_000)

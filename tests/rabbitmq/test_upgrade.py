@@ -22,8 +22,8 @@ from tests.rabbitmq.delivery_modes import CALLBACK_KEY
 from tests.rabbitmq.senders import queue_depths
 from tests.rabbitmq.sinks import Sink, spawn
 from tests.rabbitmq.test_delivery_contract import CODE
-from tests.releases import PREVIOUS, ROOT, extract_release
-from tests.waiting import eventually
+from tests.support.releases import PREVIOUS, ROOT, extract_release
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.timeout(1800)  # It builds a dozen images, and starts the platform three times.
 

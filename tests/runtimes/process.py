@@ -17,7 +17,7 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any, Self
 
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 PATIENCE_SECONDS = 60.0
 EVENT = {

@@ -1,7 +1,8 @@
 """Runs a wrapper on a virtual clock, so that one test checks a default timeout in all three languages.
 
-Each language has a simulator in its folder: on tests/virtual_clock.py, on the mock timers of `node:test`, and
-on `testing/synctest`. It runs the wrapper, its clients and the servers that it calls in one process.
+Each language has a simulator in its folder: on tests/support/virtual_clock.py, on the mock timers of
+`node:test`, and on `testing/synctest`. It runs the wrapper, its clients and the servers that it calls in
+one process.
 
 A simulator reads a scenario as a line of JSON; see `Simulator.run`. It prints the wrapper's log and its own
 observations as JSON lines, and then an empty line.

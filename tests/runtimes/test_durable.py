@@ -29,9 +29,9 @@ from tests.automation.storage import CONTEXTS
 from tests.runtimes.conftest import deliver, npm, only, side_by_side
 from tests.runtimes.parity_cases import CALL, START
 from tests.runtimes.process import EVENT, JSON, TRACEPARENT
-from tests.servers import serve_in_thread
 from tests.service.otlp import Collector
-from tests.waiting import eventually
+from tests.support.servers import serve_in_thread
+from tests.support.waiting import eventually
 
 PYTHON_SDK = sysconfig.get_path("purelib")
 """The folder with the pinned SDK. An interpreter that RUNTIMES selects does not have it."""

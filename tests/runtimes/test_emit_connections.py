@@ -12,7 +12,7 @@ import pytest
 from components.manifests import invocation_records
 from tests.runtimes.process import TRANSIENT
 from tests.runtimes.record_server import record_server
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 # In each of these functions, the first lookup never ends, and the others return the loopback address.
 PYTHON = """

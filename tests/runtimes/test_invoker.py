@@ -9,7 +9,7 @@ import pytest
 from tests.runtimes.conftest import only, side_by_side
 from tests.runtimes.process import PATIENCE_SECONDS
 from tests.runtimes.test_events import after, invoke
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 STUCK_MESSAGE = "a handler timed out and cannot be stopped; exiting so that the instance is replaced"
 NEVER = {"do": "late", "seconds": 3600}

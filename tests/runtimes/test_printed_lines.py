@@ -9,7 +9,7 @@ from automation.functions.pod_status import start_failure
 from automation.functions.printed_lines import split_invocation
 from tests.runtimes.conftest import by_language, only
 from tests.runtimes.record_server import record_server
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 PYTHON = """
 import json, sys, threading

@@ -11,7 +11,7 @@ import pytest
 from components.manifests.function import OWN_PATHS
 from tests.runtimes.conftest import side_by_side
 from tests.runtimes.process import EVENT, JSON, PATIENCE_SECONDS
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 OWN = "lambda-acme-p1.knative-lambda-local"
 INSIDE = {"x-forwarded-for": "10.0.0.1", "host": f"{OWN}.svc.cluster.local"}

@@ -13,7 +13,7 @@ from tests.runtimes.conftest import by_language, pypi
 from tests.runtimes.process import JSON, PERMANENT, TRACEPARENT, TRANSIENT
 from tests.runtimes.record_server import record_server
 from tests.runtimes.test_own_servers import SERVERS
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 PAID = {"type": "order.paid", "data": {"order": "né"}}
 CAUSE = {"ce_hops": "3", "ce_correlationid": "c-1", "traceparent": TRACEPARENT, "tracestate": "a=1"}

@@ -10,7 +10,7 @@ from components.manifests.function import OWN_SERVER, WEB
 from runtimes.python.wrapper.records import FAILURE_WAIT_SECONDS
 from tests.runtimes.process import PERMANENT, TRACE, TRACEPARENT
 from tests.runtimes.record_server import record_server
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 NOTHING, FAIL = {"do": "nothing"}, {"do": "runtime"}
 

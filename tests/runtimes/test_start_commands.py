@@ -6,10 +6,10 @@ import psutil
 import pytest
 
 from runtimes.python.wrapper.own_server import assign_port
-from tests.on_the_path import needs
 from tests.runtimes.test_own_servers import OWN
 from tests.runtimes.toolchains import PARSERS, write
-from tests.waiting import eventually
+from tests.support.on_the_path import needs
+from tests.support.waiting import eventually
 
 SERVERS = {"python": ("python", "server.py"), "nodejs": ("node", "server.js")}
 

@@ -7,7 +7,7 @@ import pytest
 from components.manifests.function import OWN_SERVER, WEB
 from tests.runtimes.conftest import by_language, only
 from tests.runtimes.record_server import record_server
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 SLOW_MS = 60
 PYTHON_SLEEP = f"import time\ntime.sleep({SLOW_MS / 1000})\n"

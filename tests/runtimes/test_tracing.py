@@ -13,9 +13,9 @@ from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
 from tests.runtimes.conftest import npm, only, pypi, side_by_side
 from tests.runtimes.parity_cases import request
 from tests.runtimes.process import EVENT, JSON, PATIENCE_SECONDS, SPAN, TRACE, TRACEPARENT, UNSAMPLED
-from tests.servers import serve_in_thread
 from tests.service.otlp import Collector, values
-from tests.waiting import eventually
+from tests.support.servers import serve_in_thread
+from tests.support.waiting import eventually
 
 LATER = TRACEPARENT.replace("8448eb", "8648eb")
 """The last half of its trace's id is 52.5 % of 2**64, and that of the others 51.7 %."""

@@ -11,7 +11,7 @@ from components.manifests.function import OWN_PATHS, OWN_SERVER, WEB
 from runtimes.python.wrapper.own_server import assign_port
 from tests.runtimes.conftest import only, side_by_side
 from tests.runtimes.process import EVENT, JSON
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 INTERFACES = {
     "wsgi": ("python", "app"),

@@ -7,8 +7,8 @@ import pytest
 
 from tests.runtimes.conftest import by_language, npm, only, pypi
 from tests.runtimes.toolchains import write
-from tests.waiting import eventually
-from tests.websocket_client import Rejected, open_websocket, wait_until_closed
+from tests.support.waiting import eventually
+from tests.support.websocket_client import Rejected, open_websocket, wait_until_closed
 
 METRICS = "/_knative-lambda/metrics"
 TOKEN = "a-token-of-the-tests"

@@ -24,7 +24,7 @@ from tests.service.durable_helpers import deploy_refunds, start_waiting_run
 from tests.service.issuer import Issuer
 from tests.service.messages import KEY
 from tests.service.rest_harness import TOKEN, TOKEN_LINES, RestHarness, client_of, serving
-from tests.tinyserver import TinyServer
+from tests.support.tinyserver import TinyServer
 
 
 class Recorder:

@@ -8,7 +8,7 @@ from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionId
 from automation.invocations.responses import FunctionResponse
 from tests.service.messages import TYPE_PREFIX, structured
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 REFUNDS = FunctionId("shop", "refunds")
 CODE = """def handler(event, context):

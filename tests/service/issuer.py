@@ -7,7 +7,7 @@ from joserfc import jwt
 from joserfc.jwk import ECKey, KeySet, RSAKey
 
 from service.config.http_settings import IdentitySettings
-from tests.tinyserver import Response
+from tests.support.tinyserver import Response
 
 AUDIENCE = "console"
 RIGHTS = {

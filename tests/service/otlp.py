@@ -10,8 +10,8 @@ import threading
 from google.protobuf import json_format
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
-from tests.servers import serve_in_thread
-from tests.waiting import eventually
+from tests.support.servers import serve_in_thread
+from tests.support.waiting import eventually
 
 
 class Collector:

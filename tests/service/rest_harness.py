@@ -10,7 +10,7 @@ from components.settings.approval_rules import GateSettings
 from service.app import create_app
 from tests.automation.conftest import CODE, World
 from tests.service.clients import Client, settings_of_app
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 TOKEN, OTHER = "0123456789abcdef", "fedcba9876543210"
 TOKEN_LINES = {

@@ -16,7 +16,7 @@ from tests.automation.tables import cases
 from tests.service.clients import Client, error_text
 from tests.service.messages import TYPE_PREFIX, binary, structured
 from tests.service.rest_harness import TOKEN_LINES, bearer, client_of
-from tests.tinyserver import Response
+from tests.support.tinyserver import Response
 
 PATH, NAME = "/functions/tp1/p1", "lambda-tp1-p1"
 OWN_QUEUE, TRIGGER_QUEUE = f"lambda-events-dev-backlog-of-{NAME}", f"knative-lambda-dev.{NAME}.1f"

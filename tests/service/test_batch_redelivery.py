@@ -8,7 +8,7 @@ from tests.automation.conftest import World
 from tests.automation.tables import cases
 from tests.service.clients import Client, settings_of_app
 from tests.service.messages import TYPE_PREFIX, batch, event
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 FUNCTION = {"namespace": "tp1", "name": "p1"}
 IMAGE = {

@@ -7,7 +7,7 @@ from automation.events.configuration import Configuration, Durable
 from components.manifests.function import revision_tag
 from tests.service.durable_helpers import CODE, REFUNDS, deploy_refunds, start_waiting_run, wait_for_state
 from tests.service.rest_harness import OTHER_DIGEST, client_of
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 pytestmark = pytest.mark.virtual_clock
 

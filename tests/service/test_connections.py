@@ -14,7 +14,7 @@ from uvicorn.server import ServerState
 
 from service.servers import connections
 from tests.automation.tables import cases
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 GET = b"GET / HTTP/1.1\r\nhost: s\r\n"
 CHUNKED = b"POST / HTTP/1.1\r\nhost: s\r\ntransfer-encoding: chunked\r\n\r\n1\r\n \r\n0\r\n"

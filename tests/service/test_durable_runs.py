@@ -14,7 +14,7 @@ from tests.service.console_helpers import HOSTILE, assert_shows, deletion, page_
 from tests.service.durable_helpers import QUESTION, REFUNDS, deploy_refunds, start_waiting_run, wait_for_state
 from tests.service.messages import TYPE_PREFIX, structured
 from tests.service.rest_harness import GATES, TOKEN_LINES, bearer, client_of
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 pytestmark = pytest.mark.virtual_clock
 

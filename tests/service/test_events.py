@@ -33,7 +33,7 @@ from tests.service.messages import (
     with_headers,
 )
 from tests.service.rest_harness import bearer
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 ENCODED = "eyJ0aGlyZF9wYXJ0eV9pZCI6ImFjbWUiLCJwYXJzZXJfaWQiOiJncmVldGVyIn0="
 BOM = "\ufeff".encode()  # as Notepad and PowerShell save a file, and curl sends it

@@ -9,7 +9,7 @@ from kn_common.system import REAL
 from tests.automation.tables import cases
 from tests.service.messages import binary
 from tests.service.rest_harness import client_of
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 TOO_DEEP = "TRUE" + " = TRUE" * 2000
 TOO_EXPENSIVE = "CONCAT_WS(" * 12 + "id" + ", '', '', '', '', '', '', '', '', '', '')" * 12 + " = ''"

@@ -20,8 +20,8 @@ from tests.service.clients import Client
 from tests.service.console_helpers import deletion
 from tests.service.messages import TYPE_PREFIX, binary, structured
 from tests.service.rest_harness import GATES, client_of
-from tests.tinyserver import Response
-from tests.waiting import eventually_async
+from tests.support.tinyserver import Response
+from tests.support.waiting import eventually_async
 
 TAKEN, FALLBACK = PREVIEW.name, PRODUCTION.renamed().name
 

@@ -19,7 +19,7 @@ from components.manifests.function import START_EVENT
 from components.manifests.invocation_history import HistorySettings
 from tests.automation.outbox_harness import NEVER_OPEN, RecordingSink, validated_data
 from tests.service.rest_harness import client_of
-from tests.tinyserver import Response
+from tests.support.tinyserver import Response
 
 NIGHTLY = Schedule(name="nightly", cron="0 3 * * *", time_zone="", payload="null")
 

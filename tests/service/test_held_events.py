@@ -11,7 +11,7 @@ from automation.tenants import held_events
 from automation.tenants.held_event_expiry import HeldEventExpiry
 from tests.automation.tables import cases
 from tests.service.test_tenant_management import Platform
-from tests.tinyserver import Response
+from tests.support.tinyserver import Response
 
 PATH = "/functions/acme/app"
 

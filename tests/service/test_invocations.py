@@ -25,8 +25,8 @@ from tests.service.clients import Client, error_text
 from tests.service.durable_helpers import deploy_refunds, wait_for_state
 from tests.service.messages import CALL, TRACE, TYPE_PREFIX, binary, raw, structured
 from tests.service.rest_harness import TOKEN_LINES, bearer, client_of
-from tests.tinyserver import Response
-from tests.waiting import eventually_async
+from tests.support.tinyserver import Response
+from tests.support.waiting import eventually_async
 
 CUSTOM_EVENTS_PATH, RESPONSE_TYPE = "/foreign-events", f"{TYPE_PREFIX}response.success"
 RETURNED_EVENT = {"specversion": "1.0", "type": "invoice.made", "data": {"total": 12}}

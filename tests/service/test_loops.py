@@ -19,7 +19,7 @@ from tests.automation.tables import cases
 from tests.service.durable_helpers import REFUNDS, deploy_refunds
 from tests.service.messages import CALL, binary
 from tests.service.rest_harness import client_of
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 OLD_IMAGE = (HOPS,)
 

@@ -15,7 +15,7 @@ from tests.service.messages import binary
 from tests.service.rest_harness import client_of
 from tests.service.test_backlogs import deployed as deployed
 from tests.service.test_backlogs import neighbours as neighbours
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 METRIC = "dlq_outcome_discarded_timestamp_seconds"
 

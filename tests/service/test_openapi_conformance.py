@@ -14,12 +14,12 @@ from hypothesis import HealthCheck, settings
 from requests.adapters import BaseAdapter, HTTPAdapter
 
 from service import openapi
-from tests.hypothesis_budget import examples
 from tests.service.clients import call_asgi
 from tests.service.durable_helpers import begin, deploy_refunds
 from tests.service.messages import PLAN, START
 from tests.service.rest_harness import BEARER, RestHarness, client_of
-from tests.tinyserver import Response, TinyServer
+from tests.support.hypothesis_budget import examples
+from tests.support.tinyserver import Response, TinyServer
 
 pytest_plugins = ["schemathesis.pytest.plugin"]
 FAILED, DONE = "known-failed", "known-done"

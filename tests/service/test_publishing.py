@@ -17,7 +17,7 @@ from tests.service.clients import Client, error_text
 from tests.service.messages import STRUCTURED, TYPE_PREFIX, binary, sign, structured
 from tests.service.rest_harness import TOKEN_LINES, bearer, client_of
 from tests.service.test_invocation_records import ADDRESS, OTHER_ADDRESS, AddressedPods
-from tests.tinyserver import Response, TinyServer
+from tests.support.tinyserver import Response, TinyServer
 
 ISOLATED = TenantSettings(isolation=True)
 FUNCTION = FunctionId("tp1", "p1")

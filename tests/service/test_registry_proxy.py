@@ -14,9 +14,9 @@ from monitor.kaniko import pushed_digest
 from service.registry_proxy import __main__ as program
 from service.registry_proxy.access import BuildAccess
 from service.registry_proxy.app import create_app
-from tests import image_registry
-from tests.image_registry import LAYER, MANIFEST, digest_of
 from tests.service.clients import Client
+from tests.support import image_registry
+from tests.support.image_registry import LAYER, MANIFEST, digest_of
 
 CONFIG, BASE, SECRET = b"{}", b"base layer", b"another tenant's code"
 RULES = ProxyRules(

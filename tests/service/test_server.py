@@ -30,12 +30,12 @@ from service.servers.server import (
     Server,
 )
 from tests.automation.tables import cases
-from tests.certificate_authority import issue
-from tests.fake_s3 import FakeS3
-from tests.servers import serve_in_thread
 from tests.service.messages import CALL, binary
 from tests.service.server_process import REQUIRED_VARIABLES, Process
-from tests.waiting import eventually, eventually_async
+from tests.support.certificate_authority import issue
+from tests.support.fake_s3 import FakeS3
+from tests.support.servers import serve_in_thread
+from tests.support.waiting import eventually, eventually_async
 
 HEADERS = binary(CALL)["headers"]
 CONNECTIONS = 64

@@ -24,7 +24,7 @@ from tests.service.console_helpers import PAGES, assert_shows, browser_of, sign_
 from tests.service.issuer import EC, OTHER, RSA
 from tests.service.messages import DELETE
 from tests.service.rest_harness import TOKEN, bearer
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 
 async def test_pages_without_session_show_sign_in_form(stranger):

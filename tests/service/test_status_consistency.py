@@ -17,7 +17,7 @@ from tests.service.console_helpers import deletion, page_text, signed_in
 from tests.service.durable_helpers import REFUNDS, begin, deploy_refunds, start_waiting_run
 from tests.service.rest_harness import GATES, client_of
 from tests.service.shop_harness import PRICES, WORKS, ShopHarness
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 pytestmark = pytest.mark.virtual_clock
 

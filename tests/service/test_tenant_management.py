@@ -26,8 +26,8 @@ from tests.service.durable_helpers import begin, deploy_refunds, step, wait_for_
 from tests.service.messages import TYPE_PREFIX, binary, structured
 from tests.service.rest_harness import GATES, TOKEN_LINES, RestHarness, bearer, client_of
 from tests.service.test_resource_quotas import admit_jobs
-from tests.tinyserver import Response
-from tests.waiting import eventually_async
+from tests.support.tinyserver import Response
+from tests.support.waiting import eventually_async
 
 ADMIN = "name=ann rights=deploy,operate,approve,tokens"
 OWN_TOKEN = "tenant-0123456789 rights=deploy,operate tenant=acme"

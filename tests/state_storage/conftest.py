@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from kn_common.state_storage.backend import Backend, open_backend
-from tests import emulated_aws, minio, s3server
+from tests.support import emulated_aws, minio, s3server
 
 
 @pytest.fixture(scope="session")

@@ -10,7 +10,7 @@ import pytest
 from kn_common.state_storage.backend import Backend, open_backend
 from kn_common.state_storage.errors import BackendError, Replaced
 from kn_common.state_storage.folder import FileBackend
-from tests import s3server
+from tests.support import s3server
 
 
 def test_reads_back_written_files(backend: Backend) -> None:

@@ -13,7 +13,7 @@ from kn_common.state_storage.folder import FileBackend
 from kn_common.state_storage.stack_files import Storage
 from kn_common.state_storage.stack_names import StackRef
 from kn_common.system import System
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 STACK = StackRef("proj", "dev")
 

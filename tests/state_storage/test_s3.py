@@ -5,7 +5,7 @@ import pytest
 from kn_common.state_storage import s3
 from kn_common.state_storage.backend import open_backend
 from kn_common.state_storage.errors import BackendError
-from tests import s3server
+from tests.support import s3server
 
 
 @pytest.mark.parametrize(

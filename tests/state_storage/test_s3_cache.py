@@ -2,7 +2,7 @@
 
 from kn_common.state_storage.stack_files import Storage
 from kn_common.state_storage.stack_names import StackRef
-from tests import s3server
+from tests.support import s3server
 
 
 def test_cache_never_hides_writes_by_other_process(s3_url: str) -> None:

@@ -13,10 +13,10 @@ from botocore.response import StreamingBody
 from automation.adapters.s3 import create_client
 from components.settings.storage import StorageSettings
 from kn_common.state_storage import s3_retries
-from tests import s3server
 from tests.automation.storage import CONTEXTS, s3_settings
-from tests.certificates import Certificate
-from tests.servers import serve_in_thread
+from tests.support import s3server
+from tests.support.certificates import Certificate
+from tests.support.servers import serve_in_thread
 
 EMPTY_KEYS = {"access_key_id": "", "secret_access_key": ""}
 

@@ -10,9 +10,9 @@ from kn_common.state_storage import s3_conditions
 from kn_common.state_storage.errors import BackendError, Replaced
 from kn_common.state_storage.s3 import S3Backend
 from kn_common.state_storage.s3_conditions import ConditionsUnsupported
-from tests import s3server
-from tests.fake_s3 import FakeS3
-from tests.servers import serve_in_thread
+from tests.support import s3server
+from tests.support.fake_s3 import FakeS3
+from tests.support.servers import serve_in_thread
 
 pytestmark = pytest.mark.usefixtures("s3_credentials")
 

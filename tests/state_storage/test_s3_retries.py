@@ -8,7 +8,7 @@ from botocore.awsrequest import AWSResponse
 
 from kn_common.state_storage import s3, s3_retries
 from kn_common.state_storage.errors import BackendError
-from tests import s3server
+from tests.support import s3server
 
 pytestmark = pytest.mark.virtual_clock
 

@@ -16,8 +16,8 @@ from kn_common.state_storage.stack_files import Storage, StorageOptions
 from kn_common.state_storage.stack_names import StackRef
 from local.emulator.addresses import ACCESS_KEY, SECRET_KEY
 from local.emulator.objectstore import ObjectStore
-from tests import s3server, states
 from tests.emulator.objectstore.conftest import serving
+from tests.support import s3server, states
 
 STACK = StackRef("proj", "dev")
 Kind = Literal["none", "gzip", "zstd"]

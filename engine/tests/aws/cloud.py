@@ -17,7 +17,7 @@ from engine.aws import AwsProviders
 from engine.aws.config import SERVICES
 from engine.tests.aws import stubs
 from engine.tests.aws.stubs import client_error
-from tests import salts
+from tests.support import salts
 
 REGION = "eu-west-1"
 READS = ("get_", "list_", "head_", "describe_", "batch_get_")

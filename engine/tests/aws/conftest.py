@@ -7,7 +7,7 @@ import pytest
 
 from engine.aws import AwsProviders
 from engine.tests.aws.cloud import Cloud
-from tests import emulated_aws
+from tests.support import emulated_aws
 
 
 @pytest.fixture(scope="session")

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from engine.cli import main
 from engine.provider import Properties
 from engine.tests.fake import World
-from tests import salts
+from tests.support import salts
 
 
 def world(env: Mapping[str, str]) -> World:

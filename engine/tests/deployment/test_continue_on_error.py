@@ -8,7 +8,7 @@ import pytest
 
 from engine import Engine, Options, StackRef, UpdateFailed
 from engine.tests.fake import Group, Thing, World
-from tests import states
+from tests.support import states
 
 CONTINUE_ON_ERROR = Options(continue_on_error=True)
 

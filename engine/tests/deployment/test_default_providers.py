@@ -12,7 +12,7 @@ from pulumi.runtime.settings import get_monitor
 from engine import Engine, StackRef, UpdateFailed
 from engine.deployment.default_providers import Package, default_provider
 from engine.tests.fake import FakeCloud, Thing, World
-from tests import states
+from tests.support import states
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ import pytest
 
 from engine import Engine, StackRef, UpdateFailed
 from engine.tests.fake import Thing, World
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 
 def recorded_ids(engine: Engine, stack: StackRef) -> set[str]:

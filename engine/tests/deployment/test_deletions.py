@@ -8,8 +8,8 @@ import pytest
 
 from engine import Engine, StackRef, UpdateFailed
 from engine.tests.fake import Thing, World
-from tests import states
-from tests.waiting import eventually
+from tests.support import states
+from tests.support.waiting import eventually
 
 
 def two_chains() -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from engine import Engine, Options, StackRef, UpdateFailed
 from engine.tests.fake import FakeCloud, Group, Thing, World
-from tests import states
+from tests.support import states
 
 
 def program(size: int, *, more: bool = False) -> Any:

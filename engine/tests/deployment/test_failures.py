@@ -10,7 +10,7 @@ import pytest
 from engine import Engine, StackRef, UpdateFailed
 from engine.provider import OutcomeUnknown, Properties
 from engine.tests.fake import FakeCloud, Thing, World
-from tests import states
+from tests.support import states
 
 Options = pulumi.ResourceOptions
 

@@ -13,7 +13,7 @@ from pulumi import ResourceOptions as Options
 
 from engine import Engine, StackRef, UpdateFailed
 from engine.tests.fake import Group, Thing, World
-from tests import states
+from tests.support import states
 
 HOOK_POINTS = (
     "before_create",

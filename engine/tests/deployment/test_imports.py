@@ -9,7 +9,7 @@ import pytest
 from engine import Engine, StackRef, UpdateFailed
 from engine.provider import ReadResult
 from engine.tests.fake import FakeProvider, Thing, World
-from tests import states
+from tests.support import states
 
 Options = pulumi.ResourceOptions
 

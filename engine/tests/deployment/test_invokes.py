@@ -11,7 +11,7 @@ from pulumi.runtime import exists_resource, invoke, invoke_output
 
 from engine import Engine, StackRef, UpdateFailed
 from engine.tests.fake import FakeCloud, Group, Thing, World
-from tests import states
+from tests.support import states
 
 SUM = "fake:index:sum"
 

@@ -17,8 +17,8 @@ import pytest
 from engine import Engine, StackRef
 from engine.tests.fake import Thing, World
 from engine.tests.memory_backend import MemoryBackend
-from tests import states
-from tests.waiting import eventually
+from tests.support import states
+from tests.support.waiting import eventually
 
 STACK = StackRef("proj", "dev")
 Options = pulumi.ResourceOptions

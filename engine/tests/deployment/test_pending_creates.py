@@ -22,7 +22,7 @@ from engine import (
 )
 from engine.provider import CreateResult, OutcomeUnknown, Properties, ProviderError
 from engine.tests.fake import FakeProvider, Thing, World
-from tests import states
+from tests.support import states
 
 STACK = StackRef("proj", "dev")
 

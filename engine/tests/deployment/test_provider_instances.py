@@ -10,7 +10,7 @@ from pulumi import ResourceOptions as Options
 from engine import Engine, StackRef
 from engine.options import Options as EngineOptions
 from engine.tests.fake import FakeCloud, Thing, World
-from tests import states
+from tests.support import states
 
 
 def test_an_explicit_provider_records_its_version(

@@ -8,7 +8,7 @@ import pytest
 
 from engine import DiffKind, Engine, EngineError, Options, StackRef, UpdateFailed
 from engine.tests.fake import Group, Thing, World
-from tests import states
+from tests.support import states
 
 REFRESH = Options(refresh=True)
 

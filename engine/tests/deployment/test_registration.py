@@ -8,7 +8,7 @@ from pulumi import ResourceOptions as Options
 
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.tests.fake import FakeCloud, Group, Thing, World
-from tests import states
+from tests.support import states
 
 
 def test_rejects_name_claimed_by_alias(engine: Engine, stack: StackRef, world: World, root: Path) -> None:

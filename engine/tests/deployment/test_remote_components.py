@@ -15,7 +15,7 @@ from engine.deployment.resource_options import Goal
 from engine.provider import ProviderError
 from engine.tests.fake import FakeCloud, FakeProvider, Thing, World
 from engine.values.model import UNKNOWN, ResourceReference, unwrap
-from tests import states
+from tests.support import states
 
 URN = "urn:pulumi:dev::proj::{}::{}"
 PAIR = "fake:index:Pair"

@@ -8,7 +8,7 @@ import pytest
 
 from engine import Engine, StackRef, UpdateFailed
 from engine.tests.fake import Thing, World
-from tests import states
+from tests.support import states
 
 Options = pulumi.ResourceOptions
 

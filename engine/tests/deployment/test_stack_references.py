@@ -10,7 +10,7 @@ import pytest
 
 from engine import Engine, StackRef, UpdateFailed
 from engine.tests.fake import Group, Thing, World
-from tests import states
+from tests.support import states
 
 BASE = StackRef("infra", "prod")
 

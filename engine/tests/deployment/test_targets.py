@@ -10,7 +10,7 @@ from engine import Engine, Options, StackRef, UpdateFailed
 from engine.deployment.targets import Patterns, Targets
 from engine.state.snapshot import ResourceState
 from engine.tests.fake import FakeCloud, Group, Thing, World
-from tests import states
+from tests.support import states
 
 PREFIX = "urn:pulumi:dev::proj::fake:index:Thing::"
 

@@ -16,7 +16,7 @@ from engine.deployment import transforms
 from engine.tests.fake import FakeCloud, Group, Thing, Transform, World, add_props_transform
 from engine.values import wire
 from engine.values.model import UNKNOWN, secret
-from tests import states
+from tests.support import states
 
 
 def with_options(**options: Any) -> Transform:

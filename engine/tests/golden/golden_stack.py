@@ -16,7 +16,7 @@ from engine.state.encryption import Secrets
 from engine.tests.golden.program import from_namespace, to_namespace
 from engine.values.model import unwrap
 from kn_common.kubernetes_client.rest import Client, Invalid, NotFound
-from tests import salts, states
+from tests.support import salts, states
 
 HERE = Path(__file__).parent
 STACK = StackRef("golden", "dev")

@@ -12,7 +12,7 @@ from engine.tests.golden.conftest import Cluster, MakeSite
 from engine.tests.golden.edits import MORE_EDITS
 from engine.tests.golden.golden_stack import STACK, GoldenStack
 from engine.tests.golden.program import from_namespace, program
-from tests.on_the_path import needs
+from tests.support.on_the_path import needs
 
 pytestmark = [
     pytest.mark.cluster,

@@ -15,7 +15,7 @@ from engine.tests.golden.edits import await_image
 from engine.tests.golden.golden_stack import FLOWS, PASSPHRASE, STACK, GoldenStack, recorded
 from engine.tests.golden.program import from_namespace, program
 from kn_common.kubernetes_client.rest import NotFound
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 SAME: Json = {"changes": {"same": 28}, "steps": []}
 NEW_IMAGE = "registry.local/nothing:2"

@@ -14,7 +14,7 @@ from engine.kubernetes import KubernetesProvider, KubernetesProviders
 from engine.state.encryption import cipher_for
 from engine.values.model import Secret
 from tests.kubernetes_client.conftest import localhost, server  # noqa: F401 - fixtures
-from tests.tinyserver import TinyServer
+from tests.support.tinyserver import TinyServer
 
 from .recorder import Recorder
 

@@ -1,7 +1,7 @@
 """Providers share connections."""
 
 from engine.kubernetes import KubernetesProviders
-from tests.tinyserver import Response
+from tests.support.tinyserver import Response
 
 
 def test_same_kubeconfig_shares_connection(server):

@@ -15,9 +15,9 @@ from engine.kubernetes.objects.kinds import builtin_kind
 from engine.kubernetes.yaml.components import type_token
 from kn_common.kubernetes_client.rest import NotFound
 from local.emulator.apiserver.kinds import KINDS
-from tests import external_data
 from tests.emulator.apiserver.conftest import running  # noqa: F401 (a fixture)
-from tests.waiting import eventually
+from tests.support import external_data
+from tests.support.waiting import eventually
 
 from .every_kind import POD_ACCOUNT, builtin, custom, definition
 from .recorder import Recorder

@@ -14,8 +14,8 @@ from engine import Engine, StackRef, UpdateFailed
 from engine.program import runner as running
 from engine.provider import ProviderError
 from engine.tests.fake import Group, Thing, World
-from tests import states
-from tests.waiting import eventually
+from tests.support import states
+from tests.support.waiting import eventually
 
 Options = pulumi.ResourceOptions
 STACKS = 16

@@ -9,7 +9,7 @@ import pulumi
 
 from engine import StackRef
 from engine.tests.fake import Group, Thing
-from tests import states
+from tests.support import states
 
 SECRET_VALUE = "hunter2-in-the-clear"
 

@@ -16,7 +16,7 @@ from engine.state.encryption import Secrets
 from engine.tests.fake import Thing
 from engine.tests.state.documents import latest, modified_checkpoint, third_resource, write_checkpoint
 from engine.values.signatures import SECRET, SIGNATURE
-from tests import salts, states
+from tests.support import salts, states
 
 GOLDEN = Path(__file__).parents[1] / "golden" / "states"
 

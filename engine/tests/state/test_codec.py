@@ -18,7 +18,7 @@ from engine.state.snapshot import PendingOperation, ResourceState, Snapshot
 from engine.tests.state.documents import latest, modified_checkpoint, third_resource
 from engine.tests.values.strategies import properties
 from engine.values.model import UNKNOWN, Asset, Secret, same
-from tests import salts, states
+from tests.support import salts, states
 
 
 @pytest.fixture(scope="module")

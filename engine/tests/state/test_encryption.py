@@ -14,7 +14,7 @@ from engine import CheckpointRefused, Engine, FileBackend, StackRef
 from engine.state import encryption
 from engine.tests.fake import Thing, World
 from engine.tests.state.documents import SECRET_VALUE, secret_program
-from tests import salts, states
+from tests.support import salts, states
 
 text = st.text(st.characters(exclude_categories=["Cs"]), max_size=20)
 

@@ -12,7 +12,7 @@ from engine.state.codec import Codec
 from engine.state.encryption import Secrets
 from engine.state.snapshot import Snapshot
 from engine.values.model import Secret
-from tests import states
+from tests.support import states
 
 GOLDEN = Path(__file__).parents[1] / "golden" / "states"
 FILES = sorted(path.stem for path in GOLDEN.glob("*.json"))

@@ -7,7 +7,7 @@ import pytest
 
 from engine import Engine, FileBackend, StackNotFound, StackRef
 from engine.tests.fake import World, linked_resources
-from tests import states
+from tests.support import states
 
 NEW = StackRef("proj", "prod")
 

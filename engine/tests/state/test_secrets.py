@@ -15,7 +15,7 @@ from engine.state import encryption
 from engine.tests.fake import Group, Thing, World
 from engine.tests.state.documents import SECRET_VALUE, secret_program
 from engine.values.model import Secret
-from tests import states
+from tests.support import states
 
 LINES = 'first "line"\nsecond line'
 SIGNATURE = "4dabf18193072939515e22adb298388d"

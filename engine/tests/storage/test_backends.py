@@ -10,7 +10,7 @@ from botocore.exceptions import ClientError
 
 from engine import Engine, FileBackend, StackRef, open_backend
 from engine.tests.fake import Thing, World
-from tests import s3server
+from tests.support import s3server
 
 
 def test_stack_lifecycle_on_backend(url: str, world: World) -> None:

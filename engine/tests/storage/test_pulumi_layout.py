@@ -19,7 +19,7 @@ from engine import (
     StackRef,
 )
 from engine.tests.fake import Thing, World
-from tests import states
+from tests.support import states
 
 
 def single_resource(size: int = 1) -> Callable[[], object]:

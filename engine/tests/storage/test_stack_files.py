@@ -10,7 +10,7 @@ from engine import Engine, FileBackend, StackRef
 from engine.tests.fake import Thing, World
 from kn_common.state_storage import compression
 from kn_common.state_storage.stack_files import Storage
-from tests import states
+from tests.support import states
 
 STACK = StackRef("proj", "dev")
 Kind = Literal["none", "gzip", "zstd"]

@@ -5,7 +5,7 @@ import contextlib
 import pytest
 
 from tests.automation.failing_proxy import proxy
-from tests.tinyserver import TinyServer
+from tests.support.tinyserver import TinyServer
 
 
 @pytest.fixture

@@ -12,12 +12,12 @@ from automation.source.image_layers import PushedImage
 from components.settings.registry import RegistrySettings
 from components.settings.storage import StorageSettings
 from components.settings.tenants import TenantSettings
-from tests import emulated_aws
 from tests.automation.conftest import DIGEST
 from tests.automation.environments import settings
 from tests.automation.factories import approving, dry
 from tests.automation.failing_proxy import proxy
 from tests.automation.tables import cases, expect_error
+from tests.support import emulated_aws
 
 pytestmark = pytest.mark.virtual_clock
 

@@ -16,7 +16,7 @@ from components.settings.registry import RegistrySettings
 from tests.automation.adapters.test_ecr import DENIED, REGISTRY, address, between, cloud
 from tests.automation.conftest import World
 from tests.automation.retention.test_image_cleanup import CleanupWorld, Workloads
-from tests.image_registry import MANIFEST
+from tests.support.image_registry import MANIFEST
 
 __all__ = ["address", "between", "cloud"]
 

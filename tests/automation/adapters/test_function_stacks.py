@@ -30,10 +30,10 @@ from engine import Engine, FileBackend, StackRef, errors
 from engine.cancellation import Cancellation
 from engine.values.signatures import SECRET, SIGNATURE
 from kn_common.state_storage.stack_files import Storage
-from tests import emulated_aws, s3server
 from tests.automation.environments import settings
 from tests.automation.tables import cases, expect_error
-from tests.on_the_path import needs
+from tests.support import emulated_aws, s3server
+from tests.support.on_the_path import needs
 
 
 @pytest.mark.parametrize("name", [EMBEDDED, pytest.param(AUTOMATION_API, marks=needs("pulumi"))])

@@ -25,8 +25,8 @@ from automation.outbox.sinks import EventRejected
 from components.settings.delivery import DeliverySettings
 from tests.automation.environments import settings
 from tests.automation.tables import cases, expect_error
-from tests.servers import serve_in_thread
-from tests.tinyserver import Response
+from tests.support.servers import serve_in_thread
+from tests.support.tinyserver import Response
 
 MESSAGE = Message(body=b'{"id":"1"}', content_type="application/cloudevents+json")
 

@@ -37,7 +37,7 @@ from tests.automation.environments import settings
 from tests.automation.factories import NOW
 from tests.automation.tables import cases, expect_error
 from tests.emulator.objectstore.conftest import serving
-from tests.tinyserver import Response
+from tests.support.tinyserver import Response
 
 POD = {"restartPolicy": "Never", "containers": [{"name": "kaniko", "image": "registry.test/x"}]}
 KINDS = {

@@ -23,10 +23,10 @@ from components.settings.functions import FunctionSettings
 from tests.automation.environments import settings
 from tests.automation.factories import FUNCTION
 from tests.automation.tables import cases, expect_error
-from tests.loopback import own_address
-from tests.on_the_path import needs
-from tests.tinyserver import Response
-from tests.waiting import eventually
+from tests.support.loopback import own_address
+from tests.support.on_the_path import needs
+from tests.support.tinyserver import Response
+from tests.support.waiting import eventually
 
 POD = "lambda-tp1-parser1-00002-deployment-6c9f-x"
 LONG = FunctionId("9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d", "1b9d6bcd-bbfd-4b2d-9b5d-ab8dfbbd4bed")

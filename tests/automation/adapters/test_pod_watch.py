@@ -15,7 +15,7 @@ from automation.events.model import FunctionId
 from automation.runs.pods import FIRST_SEEN_AT
 from kn_common.kubernetes_client.rest import Client, Gone, Unreachable
 from tests.automation.adapters.test_kubernetes import cluster, labels_for  # noqa: F401
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.virtual_clock
 

@@ -22,12 +22,12 @@ from automation.errors import DependencyUnavailable
 from automation.source.go_compilation import COMPILER_ARCHIVES_FOLDER, COMPILER_FOLDERS, COMPLETION_MARKER
 from automation.source.image_layers import CompileError, NotReplaceable, PushedImage, digest_of
 from components.settings.registry import RegistrySettings
-from tests import image_registry
 from tests.automation.environments import settings
 from tests.automation.source.projects import context
 from tests.automation.tables import cases, expect_error
-from tests.tinyserver import Response, TinyServer
-from tests.waiting import eventually
+from tests.support import image_registry
+from tests.support.tinyserver import Response, TinyServer
+from tests.support.waiting import eventually
 
 MANIFEST = json.dumps({"config": {"size": 100}, "layers": [{"size": 2000}, {"size": 30000}]}).encode()
 IMAGE, INDEX = PushedImage(digest=digest_of(MANIFEST), image_bytes=32100), b'{"manifests": []}'

@@ -27,9 +27,9 @@ from tests.automation.storage import CONTEXTS, s3_settings
 from tests.automation.tables import cases, expect_error
 from tests.emulator.objectstore.conftest import client as client_of
 from tests.emulator.objectstore.conftest import serving
-from tests.fake_s3 import FakeS3
-from tests.servers import serve_in_thread
-from tests.waiting import eventually
+from tests.support.fake_s3 import FakeS3
+from tests.support.servers import serve_in_thread
+from tests.support.waiting import eventually
 
 
 @pytest.fixture(scope="module")

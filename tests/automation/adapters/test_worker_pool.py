@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from automation.adapters.automation_api import worker_pool, worker_requests
 from engine.cancellation import Cancellation
 from engine.errors import EngineError
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 REQUEST = worker_requests.WorkerRequest(operation="up", stack="proj/dev", work_dir=".", environment={})
 

@@ -9,7 +9,7 @@ from automation.errors import DependencyUnavailable
 from components.engines import EMBEDDED
 from components.manifests import rbac
 from tests.automation.environments import settings
-from tests.tinyserver import Response, TinyServer, status
+from tests.support.tinyserver import Response, TinyServer, status
 
 
 def test_lists_what_the_role_allows_and_reports_failures():

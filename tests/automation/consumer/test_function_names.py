@@ -9,7 +9,7 @@ from components.manifests.function import START_EVENT, start_source
 from tests.automation.colliding_ids import PRODUCTION
 from tests.automation.consumer.test_consumer import ROUTES, message, process
 from tests.automation.tables import cases
-from tests.tinyserver import Response, TinyServer
+from tests.support.tinyserver import Response, TinyServer
 
 SETTINGS = {"concurrency": 10, "durable": False}
 FALLBACK = PRODUCTION.renamed().name

@@ -12,7 +12,7 @@ import pytest_asyncio
 from automation.consumer import http_client
 from automation.consumer.http_client import HttpClient
 from tests.automation.tables import cases
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 CLOSE = b"close"

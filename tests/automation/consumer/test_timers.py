@@ -26,7 +26,7 @@ from automation.consumer.replica import Replica
 from automation.dead_letters.rabbitmq_connections import Server
 from components.manifests.consumer import PREFETCH
 from tests.automation.consumer.test_consumer import ROUTES, message, process
-from tests.tinyserver import Response, TinyServer
+from tests.support.tinyserver import Response, TinyServer
 
 pytestmark = pytest.mark.virtual_clock
 

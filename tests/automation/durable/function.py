@@ -21,7 +21,7 @@ from aws_durable_execution_sdk_python.config import Duration
 
 from runtimes.python.wrapper import durable_calls
 from runtimes.python.wrapper.durable_checks import DurableHandler
-from tests.tinyserver import Response, TinyServer
+from tests.support.tinyserver import Response, TinyServer
 
 log_lock = threading.Lock()
 

@@ -31,7 +31,7 @@ from service.route_policy import CONTROL_PLANE_ROUTES
 from service.routes.routing import build_routes
 from tests.automation.durable.handlers import Platform, begin_data
 from tests.automation.storage import s3_settings
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 EVENT = {"content-type": "application/json", "ce-specversion": "1.0"}
 EVENT |= {"ce-id": "1", "ce-source": "shop", "ce-type": "order.paid"}

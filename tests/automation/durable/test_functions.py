@@ -17,7 +17,7 @@ from automation.runs.store import Query
 from tests.automation.durable.handlers import Client, waiting_callbacks
 from tests.automation.durable.sample_function import SHIP, SampleFunction
 from tests.automation.tables import cases
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.virtual_clock
 

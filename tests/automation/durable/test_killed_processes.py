@@ -7,7 +7,7 @@ import pytest
 
 from tests.automation.durable.injected_faults import FAULTS, injected_faults
 from tests.automation.durable.processes import anomalies, processes
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.long
 

@@ -29,7 +29,7 @@ from tests.automation.durable.buckets import Bucket
 from tests.automation.durable.entries import step
 from tests.automation.durable.handlers import Client, Platform, begin_data, waiting_callbacks
 from tests.automation.tables import cases
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.virtual_clock
 

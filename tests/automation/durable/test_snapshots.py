@@ -11,7 +11,7 @@ from automation.durable import journal_entries
 from automation.durable.operations import RequestRejected
 from automation.durable.run_state import Execution
 from tests.automation.durable.entries import Journal, callback, retry, running_journal, step, update, wait
-from tests.hypothesis_budget import examples
+from tests.support.hypothesis_budget import examples
 
 IDS = st.sampled_from("abcde")
 PAYLOADS = st.sampled_from([None, "", '"ü"', "\ud800"])

@@ -17,7 +17,7 @@ from automation.events.cesql import (
     evaluates_true,
 )
 from kn_common.textfiles.yaml import loader
-from tests import external_data
+from tests.support import external_data
 
 EVENT = {"specversion": "1.0", "id": "1", "source": "localhost", "type": "test"}
 ORDER = {**EVENT, "type": "order.paid", "subject": "eu/17", "total": 250, "express": True, "count": "3"}

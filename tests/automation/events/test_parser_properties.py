@@ -9,7 +9,7 @@ from automation.errors import InvalidEvent
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES, UNACCEPTED_TYPES, parse
 from tests.automation.events.parsing import IDS, START, read
-from tests.hypothesis_budget import examples
+from tests.support.hypothesis_budget import examples
 
 FIELDS = """
     third_party_id thirdPartyId organizationId parser_id parserId name namespace s3_bucket s3_prefix language

@@ -28,7 +28,7 @@ from kn_common.system import REAL
 from tests.automation.fake_cluster import Cluster
 from tests.automation.fakes import Killed
 from tests.automation.tables import cases, expect_error
-from tests.on_the_path import needs
+from tests.support.on_the_path import needs
 
 REF = StackRef("functions", "fn-a")
 ENGINE = [sys.executable, "-m", "engine"]

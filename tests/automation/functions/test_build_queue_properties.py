@@ -9,7 +9,7 @@ from automation.events.model import FunctionId, Priority
 from automation.functions.build_queue import BuildJob, BuildQueue
 from automation.settings import BuildLimits
 from tests.automation.factories import at
-from tests.hypothesis_budget import examples
+from tests.support.hypothesis_budget import examples
 
 
 @st.composite

@@ -14,7 +14,7 @@ import pytest
 
 from automation.functions import serialization
 from tests.automation.tables import cases
-from tests.releases import PREVIOUS, extract_release
+from tests.support.releases import PREVIOUS, extract_release
 
 REPLICA = """
 from automation.events.configuration import *

@@ -33,7 +33,7 @@ from tests.automation.environments import settings
 from tests.automation.fakes import Broker
 from tests.automation.tables import cases
 from tests.rabbitmq.subscribers import Subscriber
-from tests.servers import serve_in_thread
+from tests.support.servers import serve_in_thread
 
 ERROR = {"code": "X", "message": "ValueError: no", "retryable": False}
 UNAVAILABLE = DependencyUnavailable("it does not respond")

@@ -15,7 +15,7 @@ from automation.invocations.subscribers import Subscribers, Subscription
 from automation.invocations.subscription_watcher import SubscriptionWatcher
 from automation.ports import Snapshot
 from kn_common.system import REAL
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 FUNCTION = FunctionId("acme", "f")
 

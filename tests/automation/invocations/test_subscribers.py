@@ -14,7 +14,7 @@ from automation.invocations.event_routes import EventRoute, EventTypes, parse_ev
 from automation.invocations.subscribers import Subscribers, Subscription
 from automation.invocations.subscription_watcher import SubscriptionWatcher
 from tests.automation.tables import cases, expect_error
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 A, B, C, OTHERS = (FunctionId(*name.split("/")) for name in ("acme/a", "acme/b", "acme/c", "other/a"))
 PAID, LONG = {"type": "order.paid"}, "x" * 100

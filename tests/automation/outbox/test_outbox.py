@@ -15,7 +15,7 @@ from tests.automation.conftest import CODE
 from tests.automation.factories import approving, dry, with_meta
 from tests.automation.outbox_harness import EmittingWorld
 from tests.automation.tables import cases
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.virtual_clock
 

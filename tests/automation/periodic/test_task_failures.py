@@ -19,7 +19,7 @@ from service.observability.collectors import periodic_task_metrics
 from tests.automation.conftest import Clock
 from tests.automation.factories import at
 from tests.automation.memory_stores import MemoryObjects
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 
 def unavailable():

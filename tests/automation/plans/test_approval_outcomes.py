@@ -23,7 +23,7 @@ from tests.automation.conftest import CODE, OTHER_DIGEST, WRAPPERS, World
 from tests.automation.factories import NOW, approving, dry, with_meta
 from tests.automation.fakes import raise_unavailable
 from tests.automation.tables import cases, expect_error
-from tests.hypothesis_budget import examples
+from tests.support.hypothesis_budget import examples
 
 DELETING = '[{"name": "no-deleting", "when": {"steps": ["replace", "delete"], "kinds": ["Service"]}}]'
 BUILDING = GateSettings(rules='[{"name": "building", "when": {"kinds": ["Job"]}}]')

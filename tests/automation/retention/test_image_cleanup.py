@@ -18,8 +18,8 @@ from components.settings.registry import RegistrySettings
 from components.settings.scan import ScanSettings
 from tests.automation.conftest import CODE, World
 from tests.automation.provenance.test_provenance import CLEAN, SBOM
-from tests.distribution import run_registry
-from tests.image_registry import MANIFEST
+from tests.support.distribution import run_registry
+from tests.support.image_registry import MANIFEST
 
 OTHER = FunctionId("tp1", "other")
 INDEX = "application/vnd.oci.image.index.v1+json"

@@ -4,7 +4,7 @@ import pytest
 
 from components import naming
 from tests.automation.memory_stores import MemoryObjects
-from tests.retention_rules import PERMANENT, RULES, require_rule
+from tests.support.retention_rules import PERMANENT, RULES, require_rule
 
 
 def test_every_named_prefix_has_a_rule():

@@ -23,11 +23,11 @@ from components.manifests.storage_volume import FreeSpace
 from components.settings.storage import StorageSettings
 from components.settings.tenants import TenantSettings
 from kn_common.state_storage.backend import open_backend
-from tests import s3server
 from tests.automation.retention.conftest import CONTEXTS, StorageWorld
-from tests.loopback import own_address
-from tests.on_the_path import needs
-from tests.waiting import eventually
+from tests.support import s3server
+from tests.support.loopback import own_address
+from tests.support.on_the_path import needs
+from tests.support.waiting import eventually
 
 KEPT = {
     "logs/_budgets/tp1",

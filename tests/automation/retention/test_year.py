@@ -12,7 +12,7 @@ from components import naming
 from components.settings.tenants import TenantSettings
 from tests.automation.retention.conftest import SBOM
 from tests.lifecycle.events import FUNCTIONS
-from tests.retention_rules import PERMANENT, require_rule
+from tests.support.retention_rules import PERMANENT, require_rule
 
 pytestmark = pytest.mark.long
 JUMP_DAYS = 5

@@ -14,7 +14,7 @@ from automation.runs.invocation_history import MAX_RECENT
 from automation.runs.record import FAILURE_RESPONSE, RESENT
 from automation.runs.store import Query
 from tests.automation.factories import FUNCTION, running
-from tests.releases import PREVIOUS, extract_release
+from tests.support.releases import PREVIOUS, extract_release
 
 REPLICA = """
 import pickle, sys

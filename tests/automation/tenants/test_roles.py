@@ -13,8 +13,8 @@ from components.settings import SettingsError, function_roles
 from components.settings.functions import FunctionSettings
 from tests.automation.colliding_ids import PREVIEW, PRODUCTION
 from tests.automation.factories import dry
+from tests.automation.repair.test_renewals import GATES, IMAGE, OTHER_IMAGE, Site
 from tests.automation.tables import cases, expect_error
-from tests.automation.test_renewals import GATES, IMAGE, OTHER_IMAGE, Site
 from tests.components.pulumi_mocks import parse
 
 SHOP, ORDERS = (f"arn:aws:iam::123456789012:role/{name}" for name in ("shop", "team/orders"))

@@ -13,10 +13,10 @@ from local.api_tokens import tokens_file
 from tests.docs.pages import ROOT, blocks
 from tests.e2e.conftest import Terminal
 from tests.e2e.platforms.test_tenant_isolation import platform
+from tests.examples.test_customers_example import BLOCK, load_example
 from tests.kn_lambda.cli_helpers import containing, isolate_home
 from tests.kn_lambda.installation import UV, Installed, build_wheel
-from tests.test_customers_example import BLOCK, load_example
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.long
 

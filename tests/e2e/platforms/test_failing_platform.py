@@ -17,7 +17,7 @@ from local.emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, NAMESPACE, SECR
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from tests.e2e.platforms.flaky_proxy import FlakyProxy
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 SHARE = 0.3
 SECONDS = 240

@@ -19,7 +19,7 @@ from service.console.starter_code import TEMPLATES
 from tests.docs.pages import ROOT, blocks, read_page, section
 from tests.kn_lambda.cli_helpers import isolate_home, run_command_line
 from tests.runtimes.toolchains import GO_SETTINGS
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.long
 

@@ -15,9 +15,9 @@ import pytest
 
 from local.emulator.builder.run_commands import passthrough_variables
 from tests.docs.pages import ROOT, blocks, section
-from tests.on_the_path import needs
-from tests.servers import serve_in_thread
-from tests.waiting import eventually
+from tests.support.on_the_path import needs
+from tests.support.servers import serve_in_thread
+from tests.support.waiting import eventually
 
 NEWEST_PYTHON = "python3.14"
 """The newest version for which all pinned packages have wheels."""

@@ -13,12 +13,12 @@ from automation.adapters.pod_metrics import metrics_url
 from automation.events.model import FunctionId
 from automation.functions.conditions import Reason
 from local.emulator.addresses import NAMESPACE
-from tests.on_the_path import needs
 from tests.rabbitmq import delivery_modes
 from tests.rabbitmq.subscribers import Subscriber
 from tests.runtimes.toolchains import write
-from tests.servers import serve_in_thread
-from tests.waiting import eventually
+from tests.support.on_the_path import needs
+from tests.support.servers import serve_in_thread
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.long, pytest.mark.downloads, needs("go")]
 

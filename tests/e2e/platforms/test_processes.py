@@ -9,9 +9,9 @@ from pathlib import Path
 import psutil
 import pytest
 
-from tests.on_the_path import needs
 from tests.runtimes.toolchains import GO_SETTINGS
-from tests.waiting import eventually
+from tests.support.on_the_path import needs
+from tests.support.waiting import eventually
 
 ROOT = Path(__file__).resolve().parents[3]
 COMMAND = ("-m", "local")

@@ -10,7 +10,7 @@ import psutil
 import pytest
 
 from tests.docs.pages import ROOT, blocks
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.long
 

@@ -19,10 +19,10 @@ from kn_lambda.errors import Exit
 from local.api_tokens import tokens_file
 from local.client import Client
 from local.processes import Session
-from tests.discovery import make_discoverable
 from tests.e2e.conftest import Terminal
 from tests.kn_lambda.cli_helpers import isolate_home
-from tests.waiting import eventually_async
+from tests.support.discovery import make_discoverable
+from tests.support.waiting import eventually_async
 
 pytestmark = pytest.mark.long
 

@@ -12,10 +12,10 @@ from local.client import Client
 from local.deploy import Deployment, Example
 from local.event_recorder import EventRecorder
 from local.processes import Session
-from tests.discovery import make_discoverable
 from tests.e2e.conftest import Terminal
 from tests.kn_lambda.cli_helpers import isolate_home
-from tests.waiting import eventually_async
+from tests.support.discovery import make_discoverable
+from tests.support.waiting import eventually_async
 
 pytestmark = pytest.mark.long
 

@@ -9,7 +9,7 @@ from local.deploy import NOTIFI_TYPE_PREFIX, Deployment, Example
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from tests.e2e.conftest import objects
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 
 @pytest.fixture

@@ -28,8 +28,8 @@ from kn_lambda.deployments import restoration
 from kn_lambda.errors import Exit
 from local.emulator.node import confinement
 from tests.kn_lambda.cli_helpers import write_files
-from tests.releases import PREVIOUS, ROOT, extract_release
-from tests.waiting import eventually
+from tests.support.releases import PREVIOUS, ROOT, extract_release
+from tests.support.waiting import eventually
 
 pytestmark = [
     pytest.mark.long,

@@ -16,8 +16,8 @@ from kn_lambda import Client, ClientError, InvocationFailed
 from local import stack_configuration
 from local.api_tokens import tokens_file
 from local.processes import Session
-from tests.servers import serve_in_thread
-from tests.waiting import eventually
+from tests.support.servers import serve_in_thread
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.long, pytest.mark.downloads]
 

@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 
 import urllib3
 
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 RBAC, UNKNOWN_UID = "rbac.authorization.k8s.io/v1", "00000000-0000-4000-8000-000000000000"
 JOBS, DEPLOYMENTS, KSERVICES = "batch/v1/jobs", "apps/v1/deployments", "serving.knative.dev/v1/services"

@@ -24,7 +24,7 @@ from tests.emulator.apiserver.client import (
     job,
     make_object,
 )
-from tests.on_the_path import needs
+from tests.support.on_the_path import needs
 
 PROTOBUF = "vnd.kubernetes.protobuf"
 KSERVICE, POD = (

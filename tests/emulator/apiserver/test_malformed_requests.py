@@ -12,7 +12,7 @@ from local.emulator.apiserver.errors import ApiError
 from local.emulator.apiserver.kinds import CONFIGMAP, kind_of
 from local.emulator.apiserver.store import Store, Write
 from tests.emulator.apiserver.client import KNATIVE, WEB, binding, configmap, deployment, job, make_object
-from tests.hypothesis_budget import examples
+from tests.support.hypothesis_budget import examples
 
 pytestmark = pytest.mark.long
 

@@ -11,7 +11,7 @@ from local.emulator.apiserver import etcd, pod_logs
 from local.emulator.apiserver.tokens import Tokens
 from tests.emulator.apiserver.client import JOBS, RBAC, SIDE, WEB, Api, binding, configmap, job, make_object
 from tests.emulator.apiserver.server_thread import local_server
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 NOTHING = {"fieldSelector": "metadata.name=none", "timeoutSeconds": 1}
 TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"}

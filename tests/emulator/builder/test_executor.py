@@ -15,7 +15,7 @@ from local.emulator.objectstore import ObjectStore
 from tests.emulator.builder.conftest import BASE, DESTINATION, Builder
 from tests.emulator.node.harness import alive
 from tests.emulator.objectstore.conftest import serving
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 
 def archive(**member):

@@ -9,10 +9,10 @@ import sys
 import pytest
 
 from components.manifests.kaniko import PACKAGE_FILES
-from tests.certificates import Certificate
 from tests.emulator.builder.functions import GREETING, context, invoke_image
-from tests.projects import PROJECTS
-from tests.registries import MODULE, PASSWORD, USER, go_sum, serving
+from tests.support.certificates import Certificate
+from tests.support.projects import PROJECTS
+from tests.support.registries import MODULE, PASSWORD, USER, go_sum, serving
 
 
 def package(**fields):

@@ -15,9 +15,9 @@ from automation.adapters import code_layer
 from automation.adapters.compiler_cache import compile_context
 from automation.adapters.registry_client import Repository
 from automation.source import go_compilation, image_layers
-from tests import image_registry
 from tests.emulator.builder.functions import GREETING, assemble, invoke_image
-from tests.projects import PROJECTS, Project
+from tests.support import image_registry
+from tests.support.projects import PROJECTS, Project
 
 SHARED_CODE = {
     ".funcfolder": "orders\n",

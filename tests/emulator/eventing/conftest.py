@@ -12,7 +12,7 @@ from local.emulator.apiserver.kinds import BROKER, KSERVICE, NAMESPACE, TRIGGER
 from local.emulator.apiserver.store import Store
 from local.emulator.eventing import Eventing
 from local.emulator.http_server import HttpServer
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 NS = "knative-lambda-local"
 FUNCTION = {"ref": {"apiVersion": "serving.knative.dev/v1", "kind": "Service", "name": "fn"}}

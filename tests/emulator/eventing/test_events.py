@@ -14,7 +14,7 @@ from local.emulator.eventing.large_messages import LARGE_BYTES
 from local.emulator.eventing.messages import InvalidEventError, Message, decode
 from local.emulator.eventing.statuses import compile_filter
 from tests.emulator.eventing.conftest import NS, binary
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 EVENT = {"specversion": "1.0", "id": "1", "source": "s", "type": "t"}
 STRUCTURED = {"Content-Type": "application/cloudevents+json; charset=utf-8"}

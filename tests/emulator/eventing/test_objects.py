@@ -13,7 +13,7 @@ from local.emulator.apiserver.kinds import BROKER, PINGSOURCE, SERVICE, TRIGGER
 from local.emulator.eventing.broker import TriggerQueue
 from local.emulator.eventing.undelivered_events import Journal
 from tests.emulator.eventing.conftest import FUNCTION, NS
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 CORE_SERVICE = {"ref": {"apiVersion": "v1", "kind": "Service", "name": "fn"}}
 DEFAULT_BROKER = {"ref": {"apiVersion": "eventing.knative.dev/v1", "kind": "Broker", "name": "default"}}

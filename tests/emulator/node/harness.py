@@ -10,7 +10,7 @@ from local.emulator.apiserver.tokens import Tokens
 from local.emulator.images import ImageConfig, ImageStore
 from local.emulator.node import JobController, Node, NodeOptions
 from local.emulator.objects import controller_of
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 NS = "lambda"
 

@@ -14,7 +14,7 @@ from local.emulator.node import closed_connections, confinement
 from local.emulator.node.paths import PathMap
 from local.emulator.node.pod_addresses import real_port
 from tests.emulator.node.harness import NS, python, running_node, shell
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 PRINT_CONTEXT = (
     "import os, sys\nprint(os.getcwd(), *sys.argv[1:], os.environ['DATA'], os.path.isfile(sys.argv[1]))"

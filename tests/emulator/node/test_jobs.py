@@ -7,7 +7,7 @@ import pytest
 from local.emulator.apiserver.kinds import JOB
 from local.emulator.node.job_rules import DeletedPods, plan
 from tests.emulator.node.harness import NS, alive
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 LOST_NODE = {"action": "Count", "onPodConditions": [{"type": "DisruptionTarget"}]}

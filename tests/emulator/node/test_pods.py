@@ -13,8 +13,8 @@ from local.emulator.apiserver.kinds import CONFIGMAP, EVENT, POD
 from local.emulator.node import kubernetes_events, probes
 from local.emulator.node.pod import PodWorker
 from tests.emulator.node.harness import NS, alive, python, running_node, shell
-from tests.tinyserver import Response, TinyServer
-from tests.waiting import eventually_async
+from tests.support.tinyserver import Response, TinyServer
+from tests.support.waiting import eventually_async
 
 FALLBACK = {"terminationMessagePolicy": "FallbackToLogsOnError"}
 SMALL = {"resources": {"limits": {"memory": "24Mi"}}}

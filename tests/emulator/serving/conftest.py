@@ -13,7 +13,7 @@ from local.emulator.apiserver.kinds import KSERVICE, REVISION
 from local.emulator.apiserver.store import Write
 from local.emulator.serving import Serving, ServingOptions
 from tests.emulator.node.harness import NS, LiveObject, running_node
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 
 class Function(LiveObject):

@@ -17,7 +17,7 @@ from local.emulator.serving.routing import Split, parse_host
 from local.emulator.serving.statuses import Target
 from tests.components.examples import FUNCTION
 from tests.emulator.node.harness import alive
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 
 async def test_host_headers_match_knative(fn):

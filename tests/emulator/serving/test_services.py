@@ -10,7 +10,7 @@ from local.emulator.apiserver.store import Write
 from local.emulator.serving.manifests import ROUTING_STATE_LABEL, pod_of
 from tests.components.examples import FUNCTION
 from tests.emulator.node.harness import NS, LiveObject
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 
 async def test_new_service_has_knative_status(fn):

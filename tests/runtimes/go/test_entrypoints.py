@@ -16,7 +16,7 @@ from tests.runtimes.go.entrypoints import FOLDER, WEB, launch_lambda, launch_pro
 from tests.runtimes.process import SPAN, TRACE, TRACEPARENT, TRANSIENT, FunctionProcess
 from tests.runtimes.record_server import record_server
 from tests.runtimes.toolchains import PARSERS, write
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 SERVER, RUNTIME = [sys.executable, "-S", "server.py"], [sys.executable, "-S", "runtime.py"]
 SERVER_COMMAND = " ".join(SERVER)

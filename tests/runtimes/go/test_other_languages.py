@@ -19,7 +19,7 @@ from tests.runtimes.parity_cases import TABLES
 from tests.runtimes.process import EVENT, JSON, TRANSIENT
 from tests.runtimes.record_server import record_server
 from tests.runtimes.test_parity import parse_response
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.long, pytest.mark.downloads]
 

@@ -8,7 +8,7 @@ from tests.runtimes.conftest import go_module
 from tests.runtimes.process import TRACEPARENT
 from tests.runtimes.record_server import record_server
 from tests.runtimes.toolchains import PARSERS
-from tests.waiting import eventually
+from tests.support.waiting import eventually
 
 WEB = {"HANDLER": "web:main.main"}
 GIN = """package main

@@ -10,8 +10,8 @@ import websocket
 
 from tests.runtimes.conftest import go_module, npm
 from tests.runtimes.go.entrypoints import CUSTOMER, PUBLIC, VISITOR, launch_server
-from tests.waiting import eventually
-from tests.websocket_client import Rejected, open_websocket
+from tests.support.waiting import eventually
+from tests.support.websocket_client import Rejected, open_websocket
 
 pytestmark = [pytest.mark.long, pytest.mark.downloads]
 

@@ -21,7 +21,7 @@ from functools import partial
 from importlib import import_module
 from types import ModuleType, SimpleNamespace
 
-from tests.virtual_clock import VirtualClock
+from tests.support.virtual_clock import VirtualClock
 
 
 def import_wrapper():

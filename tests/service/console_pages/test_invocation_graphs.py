@@ -16,7 +16,7 @@ from automation.invocations import statistics
 from components.settings.functions import FunctionSettings
 from tests.service.console_helpers import HOSTILE, assert_shows, page_text
 from tests.service.rest_harness import client_of
-from tests.tinyserver import Response
+from tests.support.tinyserver import Response
 
 pytestmark = pytest.mark.virtual_clock
 

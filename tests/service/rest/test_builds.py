@@ -17,7 +17,7 @@ from tests.automation.memory_stores import MemoryStream
 from tests.service.clients import error_text, sent_events
 from tests.service.messages import TYPE_PREFIX
 from tests.service.rest_harness import TOKEN, client_of
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 LOG = b"INFO[0000] one\nINFO[0001] two\nERROR three\n"
 

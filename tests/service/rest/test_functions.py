@@ -21,7 +21,7 @@ from tests.automation.tables import cases
 from tests.service.clients import listed_names, pages_of, sent_events
 from tests.service.messages import DATA
 from tests.service.rest_harness import OTHER_CODE, OTHER_DIGEST
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 LONG = "0307ea43639b4616b044d190310a26bd"  # its stack names are truncated
 NAMES = ["acme/a", "acme-two/c", "Acme/d", f"{LONG}/{'y' * 60}", "acme/b"]

@@ -17,7 +17,7 @@ from tests.service.clients import error_text
 from tests.service.console_helpers import assert_shows, browser_of, sign_in
 from tests.service.messages import DATA
 from tests.service.rest_harness import BEARER, OTHER, TOKEN, bearer
-from tests.tinyserver import Response
+from tests.support.tinyserver import Response
 
 
 async def test_bad_credentials_do_not_use_read_quota(make):

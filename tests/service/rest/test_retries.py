@@ -17,7 +17,7 @@ from tests.automation.tables import cases
 from tests.service.clients import error_text
 from tests.service.rest.test_runs import call, fail
 from tests.service.shop_harness import orders, set_function_response
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 ALL = "/functions/tp1/p1/retry"
 

@@ -14,7 +14,7 @@ from tests.automation.tables import cases
 from tests.service.clients import error_text
 from tests.service.messages import TYPE_PREFIX, structured
 from tests.service.shop_harness import orders, set_function_response
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 
 @pytest.fixture

@@ -1,7 +1,7 @@
 """Kinds of a cluster."""
 
 from engine.tests.kubernetes.sample_config_map import live
-from tests.tinyserver import Response
+from tests.support.tinyserver import Response
 
 
 def test_kind_discovery_is_cached(provider, server):

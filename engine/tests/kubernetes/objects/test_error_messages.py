@@ -4,7 +4,7 @@ import pytest
 
 from engine.provider import PartialFailure, ProviderError
 from engine.tests.kubernetes.sample_config_map import URN, inputs, live, outputs, own_managed_fields, update
-from tests.tinyserver import Response, status
+from tests.support.tinyserver import Response, status
 
 
 @pytest.mark.parametrize(

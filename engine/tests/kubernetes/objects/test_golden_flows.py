@@ -5,7 +5,7 @@ import pytest
 from engine.kubernetes.objects.diff import equal
 from engine.kubernetes.objects.normalization import normalize
 from engine.values.model import unwrap
-from tests.tinyserver import Response, status
+from tests.support.tinyserver import Response, status
 
 
 def detailed_diff(diff):

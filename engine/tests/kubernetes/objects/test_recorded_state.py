@@ -6,7 +6,7 @@ from engine.kubernetes.objects.diff import equal, prune
 from engine.kubernetes.objects.recorded_state import preview_outputs
 from engine.tests.kubernetes.objects.documents import KINDS, OBJECTS, document
 from engine.tests.kubernetes.sample_config_map import ENTRY, URN, inputs, live, outputs, own_managed_fields
-from tests.tinyserver import Response
+from tests.support.tinyserver import Response
 
 
 @given(KINDS, OBJECTS, OBJECTS)

@@ -16,7 +16,7 @@ from engine.tests.kubernetes.sample_config_map import (
     own_managed_fields,
     update,
 )
-from tests.tinyserver import Response, status
+from tests.support.tinyserver import Response, status
 
 
 def test_first_update_transfers_ownership(provider, server):

@@ -9,7 +9,7 @@ from engine.kubernetes.objects.creation_id import ANNOTATION
 from engine.provider import CREATION_ID, OutcomeUnknown, OwnerUnknown, ProviderError
 from engine.tests.kubernetes.sample_config_map import ENTRY, PATH, URN, inputs, live, outputs, update
 from engine.values.model import UNKNOWN, Secret
-from tests.tinyserver import Response, status
+from tests.support.tinyserver import Response, status
 
 
 def test_create_sends_one_post(provider, server):

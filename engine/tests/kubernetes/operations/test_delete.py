@@ -12,7 +12,7 @@ from engine.kubernetes.operations.delete import COLLECTOR_POLL_DELAYS
 from engine.parallel_calls import using_slot_releaser
 from engine.provider import ProviderError
 from engine.tests.kubernetes.sample_config_map import PATH, delete, inputs, live, outputs
-from tests.tinyserver import Response, status
+from tests.support.tinyserver import Response, status
 
 pytestmark = pytest.mark.virtual_clock
 

@@ -4,7 +4,7 @@ import pytest
 
 from engine.provider import OutcomeUnknown, ProviderError, ResourceGone
 from engine.tests.kubernetes.sample_config_map import PATH, inputs, live, outputs
-from tests.tinyserver import Response, status
+from tests.support.tinyserver import Response, status
 
 URN = "urn:pulumi:dev::project::kubernetes:core/v1:ConfigMapPatch::settings"
 

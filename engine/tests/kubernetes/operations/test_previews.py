@@ -6,7 +6,7 @@ from engine.kubernetes import KubernetesProviders
 from engine.provider import ProviderError
 from engine.tests.kubernetes.sample_config_map import ENTRY, URN, inputs, live, outputs, own_managed_fields
 from engine.values.model import UNKNOWN
-from tests.tinyserver import Response, status
+from tests.support.tinyserver import Response, status
 
 WEBHOOK = "admission webhook w does not support dry run"
 

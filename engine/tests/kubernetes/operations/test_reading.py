@@ -4,7 +4,7 @@ import pytest
 
 from engine.kubernetes.operations.reading import SINGLE_READS
 from engine.tests.kubernetes.sample_config_map import PATH, URN, inputs, live, outputs
-from tests.tinyserver import Response, status
+from tests.support.tinyserver import Response, status
 
 
 def test_refresh_reports_missing_object(provider, server):

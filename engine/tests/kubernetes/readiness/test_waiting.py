@@ -6,7 +6,7 @@ import time
 import pytest
 
 from engine.provider import PartialFailure
-from tests.tinyserver import Response, status
+from tests.support.tinyserver import Response, status
 
 pytestmark = pytest.mark.virtual_clock
 

@@ -6,7 +6,7 @@ from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from engine.kubernetes.yaml.export import KUSTOMIZATION, export
 from engine.kubernetes.yaml.manifests import decode
-from tests.tinyserver import Response, status
+from tests.support.tinyserver import Response, status
 
 STACK = StackRef("project", "dev")
 

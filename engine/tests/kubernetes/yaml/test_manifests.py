@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from engine.kubernetes.yaml.manifests import decode, expand_lists, read, with_default_namespace
 from engine.provider import ProviderError
-from tests.tinyserver import Response
+from tests.support.tinyserver import Response
 
 
 def document(name="a", kind="ConfigMap", **more):

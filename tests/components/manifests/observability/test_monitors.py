@@ -20,7 +20,7 @@ from tests.components.manifests.observability.conftest import Recorder, applicat
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
 from tests.components.manifests.observability.promql import selectors, substitute_variables
 from tests.components.pulumi_mocks import ROOT, environment, environment_with
-from tests.waiting import eventually_async
+from tests.support.waiting import eventually_async
 
 
 def test_observability_resources_have_configured_labels():
