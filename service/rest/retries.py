@@ -302,7 +302,7 @@ class _FunctionRetry:
         skipped = list[RetryProblemJson]()
         for run in self.service.data_access(self.request).runs([*filter(self._is_selected, page.runs[::-1])]):
             is_lost = not (run.has_event or run.next_try_at)
-            if is_inherited(run.as_json(), self.description):
+            if not is_lost and is_inherited(run.as_json(), self.description):
                 skipped.append(_describe_problem(run, _INHERITED))
             elif reason := "its event is not stored" if is_lost else retry_obstacle(run.as_details_json()):
                 skipped.append(_describe_problem(run, reason))

@@ -92,6 +92,24 @@ async def test_action_happens_once(page, world):
     await wait_for_state(client_of(world), run, "cancelled")
 
 
+async def test_browser_ignores_a_second_click(page):
+    await page.goto(f"/console/call?function={PRICES}")
+    posts = []
+
+    async def stay_on_page(route):
+        posts.append(route.request.method)
+        await route.fulfill(status=204)
+
+    await page.route("**/console/call?third_party_id=shop", stay_on_page)
+    async with page.expect_response("**/console/call?third_party_id=shop"):
+        await page.locator("form .go").evaluate("(button) => button.click()")
+    # A form that is submitted first checks the session, and does so at once.
+    checks = await page.locator("form .go").evaluate(
+        "(button) => { let count = 0; window.fetch = () => count++; button.click(); return count; }"
+    )
+    assert (posts, checks) == (["POST"], 0)
+
+
 async def test_pages_show_the_real_status(page, world):
     await page.goto(f"{PAGE}/code")
     await page.get_by_label("parser.py").fill("def handler(event)\n")
