@@ -113,6 +113,9 @@ USAGE: Final = "usage/"
 """Prefix of the hourly usage of tenants, in the bucket of functions' stacks."""
 TEMPORARY_STAGES: Final = "temporary-stages/"
 """Prefix of the empty objects that record when stages expire, in the bucket of functions' stacks."""
+FORM_RESULTS: Final = "runs/console/"
+"""The results of the console's forms. They can contain credentials, so backups omit them."""
+
 LONG_TERM: Final = (
     ALERTS,
     AUDIT_EVENTS,

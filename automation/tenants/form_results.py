@@ -18,11 +18,11 @@ from cryptography.fernet import Fernet, InvalidToken
 
 from automation.concurrency.listings import TenantKeys
 from automation.ports import ObjectStore
+from components.naming import FORM_RESULTS
 from kn_common.system import REAL, System
 
 SLOTS: Final = 50
-_FOLDER: Final = "runs/console/"
-TENANT_KEYS: Final = (TenantKeys(_FOLDER),)
+TENANT_KEYS: Final = (TenantKeys(FORM_RESULTS),)
 
 
 class Claim(TypedDict):
@@ -96,4 +96,4 @@ class Submission:
         return Fernet(base64.urlsafe_b64encode(hashlib.sha256(f"key {self.key}".encode()).digest()))
 
     def _locate(self, tenant_id: str, name: int | str) -> str:
-        return f"{_FOLDER}{tenant_id or '_'}/{self.user}/{name}"
+        return f"{FORM_RESULTS}{tenant_id or '_'}/{self.user}/{name}"

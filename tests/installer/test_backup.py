@@ -158,6 +158,17 @@ def test_backup_follows_changes_after_its_first_listing(storage, path, monkeypat
 
 
 @pytest.mark.usefixtures("fast_keys")
+def test_backup_omits_the_results_of_forms(storage, path):
+    s3, buckets = storage
+    for key in ("runs/console/acme/user/0", "runs/entries/1"):
+        s3.put_object(Bucket="contexts", Key=key, Body=b"")
+
+    with write_backup(path, ORIGIN) as writer:
+        buckets.save(writer)
+
+    assert [entry.key for entry in writer.entries] == ["runs/entries/1"]
+
+
 def test_secrets_open_only_with_the_stacks_passphrase(path):
     objects, salt = [{"metadata": {"name": "api-key"}}], new_state("right")
     with write_backup(path, ORIGIN) as writer:
