@@ -139,6 +139,7 @@ nav:
       - contributing/test-infrastructure.md
       - contributing/models-and-benchmarks.md
       - contributing/repository.md
+      - repository/benchmarks/readme.md
       - repository/engine/readme.md
       - repository/runtimes/readme.md
       - repository/SECURITY.md

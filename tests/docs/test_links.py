@@ -6,7 +6,7 @@ import pytest
 
 from tests.docs.pages import PAGES, ROOT
 
-READMES = [ROOT / name / "README.md" for name in ("engine", "stacks", "runtimes")]
+READMES = [ROOT / name / "README.md" for name in ("benchmarks", "engine", "stacks", "runtimes")]
 DOCS = [*PAGES, *READMES, *sorted(ROOT.glob("examples/*/README.md"))]
 SOURCES = (
     "automation",
