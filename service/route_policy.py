@@ -463,7 +463,7 @@ The servers enforce this same table. A server does not start if it has a route t
 
 - `read`, `operate`, `deploy` and `approve` are permissions. Send a token that has the permission in the
   header `Authorization: Bearer <token>`.
-- "Token or session" means that the route also accepts a console session or an identity provider's token.
+- A route for a token or a session also accepts a console session or an identity provider's token.
   With these credentials, requests other than GET must come from a console page.
 - A signature is required only if the stack sets `serviceSignatureKeys`. If it also sets `serviceSignedPaths`,
   only those paths require one. With `tenantIsolation`, and always on port {Port.API:d}, an event without a
@@ -496,26 +496,32 @@ def render_page() -> str:
 
 
 def _render_tables() -> str:
-    """Return one table per server, with one row per path."""
+    """Return a section for each server, with one table for each group of routes that are reached alike."""
     sections = []
     for program, policies in PROGRAMS.items():
-        methods: dict[tuple[str, str, str, str], list[str]] = {}
+        groups: dict[str, list[RoutePolicy]] = {}
         for policy in policies:
-            row = policy.path, _format_ports(policy), _format_requirement(policy), policy.scope
-            methods.setdefault(row, []).append(policy.method)
-        rows = [
-            f"| {', '.join(names)} | `{path}` | {ports} | {requirement} | {scope} |\n"
-            for (path, ports, requirement, scope), names in methods.items()
-        ]
-        header = "| Method | Path | Ports | Required authorization | Tenant scope |\n|---|---|---|---|---|\n"
-        sections.append(f"## {_HEADINGS[program]} routes\n\n{header}{''.join(rows)}")
+            groups.setdefault(_describe_access(policy), []).append(policy)
+        sections.append(f"## {_HEADINGS[program]} routes\n")
+        sections += [f"{access}:\n\n{_render_table(group)}" for access, group in groups.items()]
     return "\n".join(sections)
 
 
-def _format_ports(policy: RoutePolicy) -> str:
-    return ", ".join(str(int(port)) for port in sorted(policy.ports))
+def _render_table(policies: Iterable[RoutePolicy]) -> str:
+    """Return a table with a row for each path. Top-level paths with the same policy share one."""
+    methods: dict[tuple[str, str], list[str]] = {}
+    for policy in policies:
+        requirement = f"`{policy.requirement}`" if policy.requirement in RIGHTS else policy.requirement
+        methods.setdefault((policy.path, f"{requirement} | {policy.scope}"), []).append(policy.method)
+    paths: dict[tuple[str, str, str], list[str]] = {}
+    for (path, rule), names in methods.items():
+        own_row = path if path.count("/") > 1 else ""
+        paths.setdefault((", ".join(names), rule, own_row), []).append(f"`{path}`")
+    rows = (f"| {names} | {', '.join(row)} | {rule} |\n" for (names, rule, _), row in paths.items())
+    return "| Method | Path | Required authorization | Tenant scope |\n|---|---|---|---|\n" + "".join(rows)
 
 
-def _format_requirement(policy: RoutePolicy) -> str:
-    requirement = f"`{policy.requirement}`" if policy.requirement in RIGHTS else policy.requirement
-    return f"{requirement} (token or session)" if policy.in_browsers else requirement
+def _describe_access(policy: RoutePolicy) -> str:
+    *others, last = (str(int(port)) for port in sorted(policy.ports))
+    ports = f"ports {', '.join(others)} and {last}" if others else f"port {last}"
+    return f"On {ports}, with a token or a session" if policy.in_browsers else f"On {ports}"

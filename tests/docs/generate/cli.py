@@ -25,7 +25,8 @@ _INTRODUCTION = """\
 This page lists every command, argument and flag of `kn-lambda`. Run `kn-lambda COMMAND --help` to print the
 same information in a terminal, and `kn-lambda --version` to print the version.
 
-Flags come after the command and cannot be abbreviated.
+Flags come after the command and cannot be abbreviated. Unless a command describes it, `NAME` is a function,
+as `NAME` or `TENANT/NAME`, and defaults to the function in the current folder.
 """
 _ENV_INTRODUCTION = """\
 `kn-lambda env` manages the Pulumi stack of an environment. Run it in the project folder that
@@ -48,6 +49,8 @@ kn-lambda env new [FOLDER]
 """
 _STACK_OPERATIONS = ("preview", "up", "refresh", "destroy")
 _MIN_SHARING_COMMANDS = 7
+_USUAL_NAME_HELP = "the function, as NAME or TENANT/NAME (default: the function in the current folder)"
+"""The help of the argument that the introduction describes."""
 _CODE = re.compile(r"(`[^`]*`)")
 _FLAG = re.compile(r"(?<![\w-])--[a-z][a-z-]*")
 
@@ -126,11 +129,10 @@ def _command_blocks(
     yield f"```text\n{usage}\n```\n"
     if aliases:
         yield f"Aliases: {', '.join(f'`{alias}`' for alias in aliases)}\n"
-    if positionals := [action for action in actions if not action.option_strings]:
-        yield _table("Argument", positionals)
     linked = [action for action in actions if shared and action in shared]
-    if options := [action for action in actions if action.option_strings and action not in linked]:
-        yield _table("Flag", options)
+    listed = [action for action in actions if action not in linked and action.help != _USUAL_NAME_HELP]
+    if listed:
+        yield _table("Argument", sorted(listed, key=lambda action: bool(action.option_strings)))
     if shared and linked:
         yield shared.render_link(linked)
 

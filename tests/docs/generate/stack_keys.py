@@ -165,8 +165,8 @@ SECTIONS = (
         "- If `tlsEnabled` is true, it sets `spec.tls.caSecretName: {cluster}-tls`. RabbitMQ 4 also needs\n"
         "  `ssl_options.fail_if_no_peer_cert = false`.",
     ),
-    Section("TLS certificates", "tls", "cert-manager must already be installed in the cluster."),
-    Section("Knative", "knative", "The Knative Operator must already be installed in the cluster."),
+    Section("TLS certificates", "tls", "The cluster needs cert-manager, which `operators` can install."),
+    Section("Knative", "knative", "The cluster needs the Knative Operator, which `operators` can install."),
     Section(
         "External secrets",
         "secrets",
