@@ -5,6 +5,8 @@ separates stages: events, Secrets, addresses and storage keys. No tenant's name 
 a stage cannot be mistaken for another tenant. Production is the default stage, and has the plain ID.
 
 Quotas, placement, approval rules and credentials belong to the tenant. They apply to all of its stages.
+
+Limits and fair shares are therefore keyed by `FunctionId.owner`, or each new stage would add to them.
 """
 
 import re

@@ -1,4 +1,7 @@
-"""Closes connections and thread pools on shutdown."""
+"""Closes connections and thread pools on shutdown.
+
+Register each one with `Resources.add` where you create it.
+"""
 
 import contextlib
 from typing import Protocol, TypeVar

@@ -3,6 +3,8 @@
 A checkpoint token lets an invocation record the handler's progress. A callback ID lets anyone complete the
 callback. Both are the base64 encoding of the run's ID and two more dot-separated parts. Nothing else has this
 form, so `redact_keys` finds them in any string, including what functions return, forward and log.
+
+Replicas of the previous release must accept the same keys during a rolling update.
 """
 
 import base64

@@ -1,4 +1,7 @@
-"""The entries of a run's journal. Their kinds are stored, so the values must not change."""
+"""The entries of a run's journal. Their kinds are stored, so the values must not change.
+
+Entries that earlier releases wrote must still produce the same state.
+"""
 
 import json
 from typing import Any, Final, NamedTuple

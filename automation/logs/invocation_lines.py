@@ -4,6 +4,8 @@ The runtimes write lines with their invocation's IDs, and end each invocation wi
 and Node.js runtimes also add the ID to what a handler prints. Other output, such as that of a Go program or a
 child process, has no ID. It is included for all invocations that were running at the time, and readers must
 show it as uncertain.
+
+Existing images keep writing the messages that end an invocation, so their text must not change.
 """
 
 import datetime

@@ -1,4 +1,8 @@
-"""Parses a function's log line: its message for display, its JSON record, its time and its progress."""
+"""Parses a function's log line: its message for display, its JSON record, its time and its progress.
+
+Tenants write these lines, so every pattern that reads them must take linear time. `make fuzz` checks that.
+Text that is shown to users must pass `parse_message` or `split_invocation`, which remove the invocation's ID.
+"""
 
 import contextlib
 import datetime

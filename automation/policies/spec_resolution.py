@@ -3,6 +3,8 @@
 That is the revision to promote, the settings in the code's function.yaml, and the Secret for each name in
 `spec.secrets`. The result is an event that the CLI could have sent, so plans, gates and quotas apply to it.
 A restart chooses the Secrets again.
+
+The CLI applies the same rules itself, so that it works with earlier control planes.
 """
 
 from dataclasses import replace

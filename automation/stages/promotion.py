@@ -2,6 +2,9 @@
 
 The event names only a stage and a revision number. The image comes from the record of the same function in
 that stage, so no sender can choose an image, or reach another tenant's.
+
+A promotion copies the whole `Deployment`, so a new setting that becomes part of the image must be compared
+here.
 """
 
 import contextlib

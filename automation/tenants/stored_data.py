@@ -2,6 +2,8 @@
 
 An object is yielded after those that are found through it, so an interrupted deletion can start again. Shared
 indexes are listed in full, because earlier releases did not index everything by tenant.
+
+A module whose keys contain a tenant's ID declares them as `TENANT_KEYS`, which must be added here.
 """
 
 from collections.abc import Iterator

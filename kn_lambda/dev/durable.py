@@ -1,6 +1,9 @@
 """Connects the control plane's orchestrator and journal to the functions of `kn-lambda dev`.
 
 The journals are in memory. A run therefore survives restarts of its function, and ends with `dev`.
+
+The CLI is installed without the platform's dependencies, so the modules that `dev` imports must not need
+them.
 """
 
 import contextlib

@@ -2,6 +2,8 @@
 
 Readers with the `data` permission see everything. For all others, event data is removed
 before it is searched, grouped or displayed. See `automation/runs/redaction.py`.
+
+Add each new route with event data to tests/service/test_data_permission.py.
 """
 
 from collections.abc import Mapping, Sequence
