@@ -21,7 +21,7 @@ from automation.events.configuration_summary import describe_settings
 from automation.events.model import FunctionId
 from automation.functions import time_texts
 from automation.functions.conditions import Reason
-from automation.functions.failure_groups import group_failures, is_inherited
+from automation.functions.failure_groups import group_failures, is_inherited, predates_function
 from automation.functions.status import deployment_outcome, status_of
 from automation.invocations.event_routes import EventRoute
 from automation.invocations.statistics import HOURS, History
@@ -61,13 +61,14 @@ def endpoints(console: Console) -> list[Endpoint]:
             load_heading(console, request), _load_invocations(console, function_id)
         )
         description = heading["found"]
+        invocations = [run for run in invocations if not predates_function(run.ended_at, description)]
         status, chart_panel, chain, log, (runs, runs_error) = await asyncio.gather(
             access.status(description),
             day_chart(console, function_id, description)
             if is_day
             else hour_chart(console, function_id, description, invocations),
             load_event_chain(console, function_id),
-            logs.search(function_id, wanted, access, MAX_SHOWN_LINES),
+            logs.search(description, wanted, access, MAX_SHOWN_LINES),
             load_runs(console.run_api, request, function_id),
         )
         runs = [run for run in runs if not is_inherited(run, description)]
@@ -103,9 +104,7 @@ def endpoints(console: Console) -> list[Endpoint]:
 
     async def function_log(request: Request) -> Response:
         wanted, heading = LogFilter.of(request.query_params), await load_heading(console, request)
-        log = await logs.search(
-            function_from_path(request), wanted, console.data_access(request), MAX_CACHED_LINES
-        )
+        log = await logs.search(heading["found"], wanted, console.data_access(request), MAX_CACHED_LINES)
         return console.page(
             request, "logs", **heading, log=log, given=request.query_params, max_lines=MAX_CACHED_LINES
         )

@@ -6,8 +6,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Self
 
+from automation.api_types.functions import FunctionJson
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId
+from automation.functions.failure_groups import predates_function
 from automation.functions.printed_lines import split_invocation
 from automation.logs.lines import NON_ERROR_LEVELS, SECOND, PodLine, parse_message
 from automation.logs.queries import FunctionLogs, Query
@@ -94,12 +96,13 @@ class RecentLines:
         self._reading = SharedQuery(self._read)
 
     async def search(
-        self, function: FunctionId, wanted: LogFilter, access: DataAccess, limit: int
+        self, description: FunctionJson, wanted: LogFilter, access: DataAccess, limit: int
     ) -> LogPanel:
-        """Return the newest lines that pass a filter. Never raises."""
+        """Return the newest lines that pass a filter, except those of a deleted namesake. Never raises."""
+        function = FunctionId(description["third_party_id"], description["parser_id"])
         try:
             all_lines, unread = await self._reading.get(function)
-            visible = access.lines(all_lines)
+            visible = access.lines([line for line in all_lines if not _is_inherited(line, description)])
         except PlatformError as error:
             return LogPanel(instead=f"Unavailable: {error.message}")
         lines = [(to_log_line(function, pod_line), pod_line) for pod_line in reversed(visible)]
@@ -162,3 +165,7 @@ def to_log_line(function: FunctionId, line: PodLine) -> LogLine:
         routine=message.is_routine,
         function=str(function),
     )
+
+
+def _is_inherited(line: PodLine, description: FunctionJson) -> bool:
+    return predates_function(datetime.datetime.fromtimestamp(line.at / SECOND, datetime.UTC), description)

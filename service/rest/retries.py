@@ -30,6 +30,7 @@ from automation.events.results import MIN_ERROR_STATUS
 from automation.events.string_formats import Syntax
 from automation.events.types import NOTIFI_TYPE_PREFIX, TYPE_PREFIX
 from automation.functions.failure_groups import is_inherited, predates_function
+from automation.invocations.custom_events import UNREACHABLE_STATUS
 from automation.invocations.responses import as_entry, response_json
 from automation.periodic.periodic_tasks import RUNS
 from automation.runs.record import CALL, DURABLE, FAILED, RESENT, SUCCEEDED, Entry, Run, milliseconds
@@ -55,6 +56,8 @@ _REPLAY_BATCH: Final = 50
 """A replay locks the queue for all tenants, and takes a tenth of a second for each dead letter."""
 _UNREAD: Final = "the dead-letter queue could not be read in time; retry later"
 _INHERITED: Final = "it failed in a deleted function of the same name; `runs retry RUN` sends it to this one"
+_UNREACHED: Final = ("404", "409", str(UNREACHABLE_STATUS))
+"""The statuses of a dead letter whose function was missing or not deployed."""
 _RUNS: Final = "runs"
 _PLACES: Final = (*DeadLetterQueue, _RUNS)
 _INVOKING_TYPES: Final = (f"{TYPE_PREFIX}invoke.", f"{NOTIFI_TYPE_PREFIX}job.start")
@@ -250,7 +253,7 @@ class _FunctionRetry:
 
     def _is_inherited(self, letter: Mapping[str, Any]) -> bool:
         """Whether it failed in a deleted function. An event that no function got may be for this one."""
-        if not (letter["call"] and letter["kept_at"]):
+        if not (letter["call"] and letter["kept_at"]) or letter["error_code"] in _UNREACHED:
             return False
         stored_before = datetime.datetime.fromisoformat(letter["kept_at"]) + datetime.timedelta(seconds=1)
         return predates_function(stored_before, self.description)

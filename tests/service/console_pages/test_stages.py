@@ -228,6 +228,15 @@ async def test_filters_logs_and_tells_warnings_from_errors(mia, world):
         assert re.findall(r'<li class="(\w*)"><time>.*is-(\w+)', page.text) == expected, query
 
 
+async def test_log_starts_with_the_function(mia, world):
+    world.log(SPLIT, "of-a-deleted-namesake", 10 * 365 * 86_400)
+    world.log(SPLIT, "its-own", 10)
+
+    for path in ("", "/logs"):
+        page = await mia.get(f"/console/functions/{SPLIT}{path}")
+        assert ("of-a-deleted-namesake" in page.text, "its-own" in page.text) == (False, True)
+
+
 async def test_log_search_ignores_the_invocation_mark(mia, world):
     for line in ("charging order 17", '{"order":17}'):
         world.log(SPLIT, add_invocation(line, "6f1c"), 10)

@@ -37,10 +37,10 @@ async def run(client, world):
     return world.parts.runs.find(page["runs"][0]["id"])
 
 
-def store_letter(program, event_id, name="p1", **fields):
+def store_letter(program, event_id, name="p1", code="422", **fields):
     original = json.dumps({"id": event_id, "source": "network.notifi.acme"})
     start = {"type": START_EVENT, "source": "network.notifi.tp1", "subject": name, "invocation": original}
-    program.store_dead_letter(f"{name}-{event_id}", code="422", **start | fields)
+    program.store_dead_letter(f"{name}-{event_id}", code=code, **start | fields)
 
 
 async def test_retry_that_runs_or_has_succeeded_is_not_repeated(client, world, run):
@@ -112,6 +112,18 @@ async def test_failures_of_a_deleted_function_are_not_sent_to_a_new_one(client, 
 
     assert (report["dead_letters"], report["runs"], program.sent, len(orders(world))) == (0, 0, [], 1)
     assert ["a deleted function" in each["message"] for each in report["skipped"]] == [True, True]
+
+
+@cases("404", "424")
+async def test_event_that_came_before_the_first_deployment_is_replayed(code, client, world, program):
+    store_letter(program, "early", code=code)
+    await world.send(world.delete())
+    world.clock.now = datetime.datetime.now(datetime.UTC) + datetime.timedelta(minutes=1)
+    await world.deploy()
+
+    report = (await client.post(ALL)).json()
+
+    assert (report["dead_letters"], report["skipped"], len(program.sent)) == (1, [], 1)
 
 
 async def test_dead_letter_of_a_run_that_has_succeeded_is_not_replayed(client, world, program):
