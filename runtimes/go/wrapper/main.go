@@ -116,12 +116,13 @@ func run(start func(port int) (Application, error)) int {
 		}
 		respond = replayer.wrap(respond)
 	}
+	goroutines := takeFirstSnapshot(signals)
 	age := ageSeconds()
 	app.metrics.ready(age)
 	records.setStart(age)
 	server := newServer(listener, settings, guard.admit, respond)
 	logger("wrapper").Info("ready", "handler", settings.handler, "port", port, "start_ms", math.Round(age*1000))
-	return shutDown(app, server, started.Stop, awaitShutdown(signals, stop))
+	return shutDown(app, server, started.Stop, awaitShutdown(signals, stop, goroutines))
 }
 
 func logFatal(status int, message string) int {

@@ -4,9 +4,11 @@ package wrapper
 
 import (
 	"context"
+	"maps"
 	"os"
 	"path"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 )
@@ -24,13 +26,32 @@ const (
 	cleanupPollInterval = 20 * time.Millisecond
 	// maxGoroutines keeps the cost of a snapshot below a millisecond.
 	maxGoroutines = 1000
+	// maxStartPolls limits how often the first snapshot waits a millisecond for goroutines that are still starting.
+	maxStartPolls = 10
 )
+
+// takeFirstSnapshot returns where the function's goroutines wait. Call it before serving, because a signal can follow
+// the first request at once.
+func takeFirstSnapshot(signals <-chan os.Signal) map[string]string {
+	positions := goroutinePositions()
+	for poll := 0; poll < maxStartPolls && slices.ContainsFunc(slices.Collect(maps.Values(positions)), isMoving); poll++ {
+		time.Sleep(time.Millisecond)
+		positions = goroutinePositions()
+	}
+	if positions == nil || len(signals) > 0 {
+		return map[string]string{}
+	}
+	return positions
+}
+
+// isMoving reports whether a goroutine is running or runnable. It would never be back at such a position.
+func isMoving(position string) bool { return strings.HasPrefix(position, "run") }
 
 // awaitShutdown waits for a signal and returns the last snapshot of the function's goroutines. It returns nil if the
 // wrapper stops by itself.
-func awaitShutdown(signals <-chan os.Signal, stop <-chan struct{}) map[string]string {
-	before, interval := map[string]string{}, minSnapshotInterval
-	timer := time.NewTimer(0)
+func awaitShutdown(signals <-chan os.Signal, stop <-chan struct{}, before map[string]string) map[string]string {
+	interval := minSnapshotInterval
+	timer := time.NewTimer(interval)
 	defer timer.Stop()
 	for {
 		select {
@@ -40,10 +61,15 @@ func awaitShutdown(signals <-chan os.Signal, stop <-chan struct{}) map[string]st
 			return nil
 		case <-timer.C:
 			if positions := goroutinePositions(); positions != nil && len(signals) == 0 {
+				for number, position := range positions {
+					if isMoving(position) {
+						positions[number] = before[number]
+					}
+				}
 				before = positions
 			}
-			timer.Reset(interval)
 			interval = min(2*interval, maxSnapshotInterval)
+			timer.Reset(interval)
 		}
 	}
 }

@@ -90,7 +90,7 @@ func simulate(input scenario) int {
 		go runClient(listener, number, pieces)
 	}
 	time.AfterFunc(toDuration(input.StopAt), func() { signals <- syscall.SIGTERM })
-	return shutDown(app, server, nil, awaitShutdown(signals, stop))
+	return shutDown(app, server, nil, awaitShutdown(signals, stop, takeFirstSnapshot(signals)))
 }
 
 func handleTimedEvent(ctx context.Context, event timedEvent) error {
