@@ -171,7 +171,7 @@ TABLE = {
     "registryPushAddress": ("", "registry.images.svc.cluster.local:5000"),
     "registryRepository": ("knative-lambdas-stg", "team/functions"),
     "registryRetentionDays": (0, "45"),
-    "registryUnusedImageMinutes": (0, "60"),
+    "registryUnusedImageMinutes": (1440, "60"),
     "registryServiceRepository": ("knative-lambda-builder-stg", "team/service"),
     "registryUpstream": ("", ""),
     "registryUpstreamSecretArn": ("", UPSTREAM_SECRET),

@@ -62,7 +62,7 @@ async def test_change_names_the_pending_one_that_it_supersedes(make, connect):
     pending = await world.submit(KEY="new", ADDED="new")
 
     assert "supersedes" not in (await kn("secret set --shared OTHER"))[2]
-    assert "supersedes" not in (await kn("secret set right KEY"))[2]
+    assert "supersedes" not in (await kn("secret set right KEY --no-wait"))[2]
     status, _, err = await kn("secret set --shared KEY")
 
     assert (status, err) == (4, containing(f"supersedes {pending['id']}…its value of ADDED, KEY\n"))

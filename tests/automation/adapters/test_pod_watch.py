@@ -210,4 +210,4 @@ def test_lifetimes_cover_all_pods_of_tenants_but_the_copy_only_functions(pods, c
 
     snapshot = pods.adapter.lifetimes().snapshot
     (lifetime,) = eventually(lambda: [pod for pod in snapshot()[0] if pod.end <= time.time()])
-    assert (lifetime.tenant_id, lifetime.cores, lifetime.gib) == ("acme", 2, 1024)
+    assert (lifetime.function.third_party_id, lifetime.cores, lifetime.gib) == ("acme", 2, 1024)

@@ -1,5 +1,8 @@
 """Tests the stored results of forms: who can read them, when they end, and what happens without them."""
 
+import time
+from types import SimpleNamespace
+
 import pytest
 
 from automation.errors import DependencyUnavailable
@@ -54,7 +57,8 @@ async def test_form_without_a_result_is_not_repeated_and_stops_waiting(mia, worl
     assert_shows(await mia.post("/console/call", data=CALL), "charged")
 
     assert_shows(pending := await mia.post("/console/call", data=CALL), "In progress", 'http-equiv="refresh"')
-    monkeypatch.setattr(submissions, "WAIT_SECONDS", 0)
+    later = time.time() + submissions.WAIT_SECONDS
+    monkeypatch.setattr(submissions, "time", SimpleNamespace(time=lambda: later))
     assert_shows(unknown := await mia.get(str(pending.url)), "It may have taken effect")
     assert ('http-equiv="refresh"' in unknown.text, len(world.functions.called)) == (False, 1)
 
