@@ -28,7 +28,7 @@ def _assemble_for_role(deps: Dependencies) -> Automation:
 if __name__ == "__main__":
     with (
         patch.object(assembly, "assemble", _assemble_for_role),
-        patch.object(assembly, "LOCAL_LOG_SECONDS", LOG_SECONDS),
+        patch("automation.assembly.tasks.LOCAL_LOG_SECONDS", LOG_SECONDS),
         patch.object(failure_recorder, "LOCAL_INTERVAL_SECONDS", failure_recorder.INTERVAL_SECONDS),
         patch.object(history_buffer, "STORE_BURST", 1),  # as after the first minutes of a stream
     ):

@@ -70,7 +70,7 @@ class Replicas:
             patch.multiple(REAL, time=lambda: start + clock.elapsed, monotonic=lambda: start + clock.elapsed),
             # As on AWS: the storage is not tested, and the intervals are not those of the local platform.
             patch("kn_common.state_storage.s3_conditions.is_aws", lambda _: True),
-            patch.object(assembly, "LOCAL_LOG_SECONDS", LOG_SECONDS),
+            patch("automation.assembly.tasks.LOCAL_LOG_SECONDS", LOG_SECONDS),
             patch.object(failure_recorder, "LOCAL_INTERVAL_SECONDS", failure_recorder.INTERVAL_SECONDS),
             asyncio.Runner(loop_factory=lambda: loop) as runner,
         ):
