@@ -440,7 +440,6 @@ class DeadLetterManager:
             return Visit.HOLD if catch_up.select(stored, is_due=self._is_due(stored, now)) else Visit.PASS
 
         async with self._sessions.open(DeadLetterQueue.WAITING) as session:
-            await session.target()  # It selects the queue for the replays.
             selected, _ = await session.scan(select)
             admitted = compress(selected, catch_up.limit(self._describe(held.message) for held in selected))
             await self._replay_concurrently(session, [*admitted], admit, report)

@@ -99,14 +99,15 @@ def emulator(folder, request, backend_url=""):
 
 
 @contextlib.contextmanager
-def amqp(folder, request, backend_url=""):
+def amqp(folder, request, backend_url="", **sink_variables):
     rabbit = request.getfixturevalue("rabbit")
     with contextlib.ExitStack() as running:
         vhost, port = running.enter_context(virtual_host(rabbit)), running.enter_context(reserve_port())
         Operator(rabbit, vhost, replace(ARGS, consumer=True)).declare()
         variables, url = dead_letter_variables(rabbit, vhost, folder), f"http://127.0.0.1:{port}"
         internal_queue = rabbitmq_topology.internal_queue(ARGS.events_queue)
-        sink = running.enter_context(contextlib.closing(Sink(variables | {"INTERNAL_QUEUE": internal_queue})))
+        sink_variables = variables | {"INTERNAL_QUEUE": internal_queue} | sink_variables
+        sink = running.enter_context(contextlib.closing(Sink(sink_variables)))
         session, api, _ = running.enter_context(
             _run_session(folder, backend_url, BROKER_URL=url, FUNCTION_TRIGGERS="false")
         )

@@ -78,13 +78,16 @@ def test_cannot_purge_the_queues_of_the_platform(start_handler, publish, depth):
     eventually(lambda: depth(ARGS.events_queue) == 1)
 
 
-def test_replays_to_the_events_queue_until_the_internal_queue_exists(start_handler, taker, overflow):
-    for number in range(30):
-        overflow(f"e-{number}", "slow")
+def test_replays_wait_until_the_consumer_has_created_its_queue(start_handler, replica, subscriber, overflow):
+    names = {f"e-{number}" for number in range(30)}
+    for name in names:
+        overflow(name, "slow")
     handler = start_handler(REPLAY_INTERVAL_SECONDS="0.2")
+    eventually(lambda: len(list_dead_letters(handler)["letters"]) == len(names))
 
-    eventually(lambda: len(taker) == 30)
-    assert [event for event in taker if "ce-replaycount" in event.headers] == []
+    replica()
+
+    eventually(lambda: set(subscriber.delivered()) == names)
     assert handler.metric('dlq_replay_failure_total{category="transient"}') == 0
 
 
