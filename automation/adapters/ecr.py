@@ -90,8 +90,9 @@ class Ecr(ImageRegistry):
         return PushedImage(digest=detail.get("imageDigest", ""), image_bytes=detail.get("imageSizeInBytes"))
 
     def read_config(self, image: str) -> ImageConfig | None:
-        host, _, tag, digest = ImageName.parse(image)
-        if self._settings.environment == "local" or host != self._settings.registry:
+        """See ImageRegistry. The role may pull only from the repository of functions."""
+        host, name, tag, digest = ImageName.parse(image)
+        if self._settings.environment == "local" or f"{host}/{name}" != self._settings.image_repository:
             return None
         with self._open_repository(image) as repository:
             return repository.read_config(digest or tag or "latest")

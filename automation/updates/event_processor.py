@@ -443,10 +443,14 @@ def _verify_build_result(
 def _read_image_config(
     event: FunctionEvent, state: FunctionState, images: ImageRegistry
 ) -> ImageConfig | None:
-    """Return the configuration of the image that an event would roll out. Raises DependencyUnavailable."""
+    """Return the configuration of the image that an event would roll out, unless its build says enough.
+
+    Raises DependencyUnavailable.
+    """
     if isinstance(event, BuildComplete):
         build = build_results.awaited_build(state, event)
-        if build or not build_results.names_build(event):
+        is_known = build and build.architecture and (build.proxy is None or build.proxy.program)
+        if not is_known and (build or not build_results.names_build(event)):
             image = build.image if build else event.image_uri
             return images.read_config(build_results.image_by_digest(image, event.image_digest))
     return images.read_config(event.image) if isinstance(event, FunctionDeploy) and event.image else None

@@ -372,6 +372,7 @@ def test_function_runs_on_the_architecture_of_its_image(world):
 
 def test_build_runs_where_its_monitor_can(make_world):
     world = make_world(monitor_architecture="arm64")
+    world.destination.read_config = None  # The registry need not be asked.
     world.roll_out()
     assert find_architecture(world, "Job") == find_architecture(world) == "arm64"
 
