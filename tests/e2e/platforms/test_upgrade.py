@@ -88,8 +88,11 @@ RELEASE_CHANGES = (
     r" deceivable: False became '\(missing\)'$",
     r" remedies command: '.*\btrial .*' became '.*\breplay-test ",
     r"^ /tenants tenants quotas \S+ limit: None became",
+    r" remedies page: 'dead-letters' became 'dead-letters\?",
+    r"^ /api/dlq/letters letters (event_id|source|subject|type): ",
+    r" runs (event subject: None|title: '\S+') became 'worker'$",
 )
-"""A removed key, renamed commands, and the default quotas, which apply beside the named ones."""
+"""A removed key, renamed commands and links, the default quotas, and the sender's view of an event."""
 NEW_INSTANCES = (
     r" knative_revision: '\S+' became '",
     r" healed_at: None became",
@@ -173,7 +176,8 @@ class Release:
         if "event-stream" in response.headers["Content-Type"]:
             lines = re.findall(r"^id: .*\ndata: (.*)", response.data.decode(), re.MULTILINE)
             # An instance can start at any time, and stop before its first line is stored.
-            return [line for line in lines if "start_ms" not in line]
+            parse = json.loads if path.startswith("/functions/") else str
+            return [parse(line) for line in lines if "start_ms" not in line]
         if "gzip" in response.headers["Content-Type"]:
             return gzip.decompress(response.data)  # The compressed bytes vary by release and processor.
         return response.json() if "json" in response.headers["Content-Type"] else response.data
