@@ -142,6 +142,9 @@ def _reconcile_object(client: Client, item: Manifest, conditions: tuple[str, ...
         status["version"] = version if version.count(".") == 2 else f"{version}.0"
         for manifest in _list_knative_objects(item["kind"], metadata["namespace"]):
             _create_missing(client, manifest)
+        if features := item["spec"].get("config", {}).get("features"):
+            name = f"{metadata['namespace']}/config-features"
+            _create_missing(client, make_object("v1", "ConfigMap", name) | {"data": features})
     client.patch(f"{path}/status", {"status": status}, "merge")
 
 
