@@ -176,7 +176,7 @@ class Release:
         if "event-stream" in response.headers["Content-Type"]:
             lines = re.findall(r"^id: .*\ndata: (.*)", response.data.decode(), re.MULTILINE)
             # An instance can start at any time, and stop before its first line is stored.
-            parse = json.loads if path.startswith("/functions/") else str
+            parse = str if path.startswith("/builds/") else json.loads
             return [parse(line) for line in lines if "start_ms" not in line]
         if "gzip" in response.headers["Content-Type"]:
             return gzip.decompress(response.data)  # The compressed bytes vary by release and processor.
