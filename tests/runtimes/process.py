@@ -83,6 +83,7 @@ class FunctionProcess:
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
+            process_group=0,
         )
         self._reader = threading.Thread(target=self._read, daemon=True)
         self._reader.start()
@@ -232,8 +233,9 @@ class FunctionProcess:
         return status
 
     def close(self) -> None:
-        """Kill the process and release its resources."""
-        self.process.kill()
+        """Kill the process and its children, as a container engine does, and release its resources."""
+        if self.process.returncode is None:
+            os.killpg(self.process.pid, signal.SIGKILL)
         self.process.wait()
         self._reader.join(PATIENCE_SECONDS)
         assert self.process.stdout is not None

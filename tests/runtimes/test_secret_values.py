@@ -1,6 +1,7 @@
 """The values of secrets are removed from errors and logs, and from nothing else."""
 
 import json
+from unittest.mock import ANY
 from urllib.parse import quote_plus
 
 import pytest
@@ -183,3 +184,102 @@ def test_output_of_an_own_server_has_no_secret(launch, language):
     assert "exited with status 3" in function.fatal_error()[1]
     assert "last words [redacted]" in str(function.lines)
     assert "hidden" not in str(function.lines)
+
+
+BYPASSING = {
+    "python": {
+        "parser.py": """
+import ctypes, os
+VALUE = os.environ["RPC_URL"]
+os.write(1, f"loading {VALUE}\\n".encode())
+
+def handler(event):
+    os.system("echo inherited $RPC_URL; echo reopened $RPC_URL >/dev/stderr")
+    ctypes.PyDLL(None).write(1, b"x" * 300_000 + b"\\n", 300_001)  # It holds the GIL.
+    os.write(2, f"last {VALUE}".encode())
+    os.abort() if event["crash"] else os._exit(3)
+"""
+    },
+    "nodejs": {
+        "parser.js": """
+const { Worker } = require('node:worker_threads');
+const VALUE = process.env.RPC_URL;
+require('node:fs').writeSync(1, `loading ${VALUE}\\n`);
+exports.handler = async (event) => {
+  const script = 'echo inherited $RPC_URL; echo reopened $RPC_URL >/dev/stderr';
+  require('node:child_process').execSync(script, { stdio: 'inherit' });
+  console.log('x'.repeat(300_000));
+  const worker = new Worker("require('node:fs').writeSync(2, `last ${process.env.RPC_URL}`)", { eval: true });
+  await require('node:events').once(worker, 'exit');
+  event.crash ? process.kill(process.pid, 'SIGKILL') : process.reallyExit(3);
+};
+"""
+    },
+    "go": {
+        "go.mod": "module a\n",
+        "parser.go": """
+package parser
+
+import ("fmt"; "os"; "os/exec"; "strings")
+
+var value = os.Getenv("RPC_URL")
+
+func init() { println("loading", value) }
+
+func Handler(event map[string]bool) error {
+	child := exec.Command("/bin/sh", "-c", "echo inherited $RPC_URL; echo reopened $RPC_URL >/dev/stderr")
+	child.Stdout, child.Stderr = os.Stdout, os.Stderr
+	child.Run()
+	fmt.Println(strings.Repeat("x", 300_000))
+	if event["crash"] {
+		go panic("last " + value)
+		select {}
+	}
+	fmt.Print("last ", value)
+	os.Exit(3)
+	return nil
+}
+""",
+    },
+}
+
+
+@pytest.mark.parametrize("crash", [False, True])
+def test_raw_output_is_redacted_and_outlasts_the_function(run, language, crash):
+    function = run(BYPASSING[language], HANDLER_EVENT="data", **ENV)
+
+    with pytest.raises(ConnectionError):
+        function.send({"crash": crash})
+
+    assert function.exit_status() == ({"python": 134, "nodejs": 137, "go": 2}[language] if crash else 3)
+    output = "\n".join(function.printed())
+    assert "hidden" not in output
+    assert output.count("x") >= 300_000
+    for kind in ("loading", "inherited", "reopened", "last"):
+        assert output.count(f"{kind} [redacted]") == 1
+
+
+def test_platforms_fields_are_unchanged(function):
+    function.send({}, ce_id=SECRETS["LONGER"])
+
+    event = {"id": SECRETS["LONGER"], "type": ANY, "source": ANY}
+    assert function.wait_for_record(message="the event was handled", cloudevent=event)
+
+
+@only("python", "nodejs")
+@pytest.mark.parametrize(
+    "script",
+    [
+        # Its start looks like one of the wrapper's own lines, which other output has interrupted.
+        r"printf '\03610 {%s\n' $RPC_URL",
+        # The value lies across the point at which a long line is passed on.
+        "printf '%0300000d%s' 0 https://node; sleep 0.2; echo .test/v2/hidden-key?chain=1",
+    ],
+)
+def test_unusual_line_has_no_secret(launch, script):
+    function = launch({"Procfile": f"web: {script}; exit 3"}, HANDLER="web:Procfile", **ENV)
+
+    assert function.exit_status() == 1
+    (line,) = function.printed()
+    assert line.endswith("[redacted]")
+    assert "https" not in line

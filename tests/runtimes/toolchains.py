@@ -126,7 +126,7 @@ class Compiled:
         if parser == "own_server":
             return self.start_folder(PARSERS / "go" / parser, env)
         folder = self._build_function(PARSERS / "go", GO_PROGRAMS.get(parser, "several/parser.go"))
-        return FunctionProcess([str(folder / "bin/function")], folder / "bin", {"PARSER": parser, **env})
+        return FunctionProcess(self._launch_command(folder), folder / "bin", {"PARSER": parser, **env})
 
     def start_folder(self, source: Path, env: Mapping[str, str]) -> FunctionProcess:
         """Start the parser of a folder that is a module."""
@@ -135,7 +135,13 @@ class Compiled:
             folder = self.build_programs(source)
             return FunctionProcess([str(folder / "proxy"), *start.arguments], folder / "code", env)
         folder = self._build_function(source, entry)
-        return FunctionProcess([str(folder / "bin/function")], folder / "code", env)
+        return FunctionProcess(self._launch_command(folder), folder / "code", env)
+
+    def _launch_command(self, function_folder: Path) -> list[str]:
+        def build(folder: Path) -> None:
+            self._compile(["go", "build"], GO_WRAPPER / go.GO_LAUNCHER_PACKAGE, folder / "launcher")
+
+        return [str(self._build_once(build, "launcher") / "launcher"), str(function_folder / "bin/function")]
 
     def build_test(self, file: Path) -> Path:
         """Compile a test file as part of the wrapper's package, and return the program."""

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"os"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -40,7 +41,7 @@ type writer struct {
 func (w *writer) write(line []byte, mayBuffer bool) error {
 	w.lock.Lock()
 	defer w.lock.Unlock()
-	w.buffer = append(w.buffer, line...)
+	w.buffer = appendOwnLine(w.buffer, line)
 	if !mayBuffer || len(w.buffer) >= flushBytes {
 		return w.flushLocked()
 	}
@@ -62,8 +63,7 @@ func (w *writer) flushLocked() error {
 	if len(w.buffer) == 0 {
 		return nil
 	}
-	flushPrinted(false)
-	_, err := logFile.Write(w.buffer)
+	_, err := os.Stdout.Write(w.buffer)
 	w.buffer = w.buffer[:0]
 	return err
 }

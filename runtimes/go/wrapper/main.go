@@ -16,7 +16,8 @@
 // (http.Handler support), response_headers (cookies and preflights), websockets and web_routes. Files with the same
 // name have the same job in every runtime.
 //
-// A program with its own `func main`, or in another language, runs behind the command in proxy/, which uses this package.
+// The command in launcher/ starts that binary. A program with its own `func main`, or in another language, runs behind
+// the command in proxy/ instead. Both use this package.
 package wrapper
 
 import (
@@ -57,7 +58,6 @@ type Application struct {
 func Serve(start func(port int) (Application, error)) {
 	status := run(start)
 	output.flush()
-	flushPrinted(true)
 	os.Exit(status)
 }
 

@@ -2,11 +2,10 @@
 // Writes structured logs to standard output, one JSON object per line, with the invocation's IDs. Output from
 // console.log stays on separate lines; see printed_lines.js.
 
-const fs = require('node:fs');
 const { format } = require('node:util');
 const { isError, stackOf, formatError } = require('./error_texts');
-const redactedOutput = require('./redacted_output');
-const { HAS_SECRETS, redactSecrets } = require('./secret_values');
+const { writeOwnLines } = require('./redacted_output');
+const { redactSecrets } = require('./secret_values');
 const { LEVELS } = require('./settings');
 
 const RESERVED_FIELDS = new Set(['timestamp', 'level', 'message', 'logger', 'service', 'third_party_id', 'parser_id']);
@@ -30,7 +29,6 @@ function configure(settings) {
   prefix = JSON.stringify({ service, third_party_id: settings.thirdPartyId, parser_id: settings.parserId });
   prefix = prefix.slice(1, -1);
   for (const name of ['stdout', 'stderr']) makeBlocking(name);
-  if (HAS_SECRETS) redactedOutput.install();
 }
 
 /**
@@ -64,7 +62,7 @@ function writeSuccess(context, durationMs, http) {
 /** Write a preformatted line, regardless of the log level. */
 function writeLine(line) {
   flush();
-  emit(line);
+  writeOwnLines(line);
 }
 
 /** Write the buffered lines. */
@@ -74,14 +72,14 @@ function flush() {
   if (!buffered) return;
   const text = buffered;
   buffered = '';
-  emit(text);
+  writeOwnLines(text);
 }
 
 /** Write one line immediately. `context` identifies the invocation. Reserved names in `fields` get the suffix `_`. */
 function write(level, name, message, fields, context) {
   if (RANK[level] < threshold) return;
   flush();
-  emit(formatLine(level, name, redactSecrets(message), fields, context));
+  writeOwnLines(formatLine(level, name, redactSecrets(message), fields, context));
 }
 
 /** Log an error from background work. It does not affect other invocations, so the function keeps running. */
@@ -170,20 +168,6 @@ function jsonReplacer(key, value) {
   if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value))) return String(value);
   if (value instanceof Map) return Object.fromEntries(value);
   return value instanceof Set ? [...value] : value;
-}
-
-/**
- * Write a line in one system call, so that it never interleaves with prints. Errors from a closed output are ignored.
- */
-function emit(line) {
-  let rest = Buffer.from(line);
-  while (rest.length) {
-    try {
-      rest = rest.subarray(fs.writeSync(1, rest));
-    } catch (error) {
-      if (error.code !== 'EAGAIN') return;
-    }
-  }
 }
 
 let second = 0;

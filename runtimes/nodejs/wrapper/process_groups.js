@@ -6,8 +6,6 @@ const { spawn } = require('node:child_process');
 const fs = require('node:fs');
 const path = require('node:path');
 const { setTimeout: sleep } = require('node:timers/promises');
-const { relay } = require('./redacted_output');
-const { HAS_SECRETS } = require('./secret_values');
 
 // Node.js's pipes are sockets. With one as its standard input, bash would run ~/.bashrc.
 const AFTER_GUARD = 'read -r _ <&3 && exec "$0" -c "$1" 3<&-';
@@ -19,9 +17,7 @@ class ProcessGroup {
   constructor(command, env) {
     const bash = env.PATH.split(path.delimiter).map((folder) => path.join(folder, 'bash')).find((file) => fs.existsSync(file));
     const shell = bash ?? '/bin/sh';
-    const output = HAS_SECRETS ? 'pipe' : 'inherit';
-    this.shell = spawn(shell, ['-c', AFTER_GUARD, shell, command], { env, stdio: ['ignore', output, output, 'pipe'], detached: true });
-    if (HAS_SECRETS) relay(this.shell);
+    this.shell = spawn(shell, ['-c', AFTER_GUARD, shell, command], { env, stdio: ['ignore', 'inherit', 'inherit', 'pipe'], detached: true });
     this.id = this.shell.pid;
     this.guard = spawn('/bin/sh', ['-c', GUARD, String(this.id)], { stdio: ['pipe', 'ignore', 'ignore'], detached: true });
     this.shell.stdio[3].on('error', () => {}).end('\n'); // the shell's exit is reported by itself

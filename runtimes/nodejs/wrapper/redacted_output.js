@@ -1,60 +1,113 @@
 'use strict';
-// Removes the values of secrets from what the function and its own server print.
+// Removes the values of secrets from everything that the function and its child processes print.
+// runtimes/python/wrapper/redacted_output.py explains the design. Strings here have one character for each byte, so that
+// binary output stays as it is.
 
-const { redactBytes } = require('./secret_values');
+const fs = require('node:fs');
+const { BYTE_SPELLINGS, HAS_SECRETS, redactBytes } = require('./secret_values');
 
-const MAX_UNFINISHED_CHARACTERS = 256 * 1024;
+const MARK = '\x1e';
+const OWN_LINE = new RegExp(`${MARK}(\\d+) ([^${MARK}]*)$`);
+const MAX_UNFINISHED_BYTES = 256 * 1024;
+const MAX_PIPE_BYTES = 1024 * 1024;
+const FORWARDED = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'];
+const IS_RELAYED = 'KNATIVE_LAMBDA_RELAYED' in process.env;
+delete process.env.KNATIVE_LAMBDA_RELAYED;
 
-/** Holds output back until its line ends, because a value can be written in several parts. */
-class LineFilter {
-  #unfinished = ''; // one character for each byte, so that binary output stays as it is
+/** Run the runtime in a child process if the function has secrets. Return whether this process is now the relay. */
+function startRelay() {
+  if (!HAS_SECRETS || IS_RELAYED) return false;
+  const { constants } = require('node:os');
+  const [output, errors] = openPipes().map((pipe, index) => new Stream(pipe, index + 1));
+  const child = require('node:child_process').spawn(process.execPath, [...process.execArgv, ...process.argv.slice(1)], {
+    env: { ...process.env, KNATIVE_LAMBDA_RELAYED: '1' },
+    stdio: ['inherit', output.pipe, errors.pipe],
+  });
+  for (const signal of FORWARDED) process.on(signal, () => child.kill(signal));
+  child.on('exit', (status, signal) => {
+    errors.end();
+    output.end();
+    process.exit(status ?? 128 + constants.signals[signal]);
+  });
+  return true;
+}
 
-  /** Add bytes, and return the redacted lines that they complete. */
-  add(bytes) {
-    const text = bytes.toString('latin1');
-    const end = this.#unfinished.length + text.length < MAX_UNFINISHED_CHARACTERS ? text.lastIndexOf('\n') + 1 : text.length;
-    const lines = end ? this.#unfinished + text.slice(0, end) : '';
-    this.#unfinished = end ? text.slice(end) : this.#unfinished + text;
-    return Buffer.from(redactBytes(lines), 'latin1');
+/** Write the wrapper's own lines to standard output, in one system call, so that they never interleave with prints. */
+function writeOwnLines(text) {
+  const mark = (line) => `${MARK}${Buffer.byteLength(line) - 1} ${line}`;
+  writeAll(1, Buffer.from(IS_RELAYED ? text.replace(/[^\n]*\n/g, mark) : text));
+}
+
+/** Return two named pipes. Those of `spawn` are sockets, which a program cannot open as /dev/stdout. */
+function openPipes() {
+  const folder = fs.mkdtempSync(`${require('node:os').tmpdir()}/output-`);
+  const paths = [`${folder}/1`, `${folder}/2`];
+  require('node:child_process').execFileSync('mkfifo', paths);
+  const pipes = paths.map((path) => [fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NONBLOCK), fs.openSync(path, 'w')]);
+  fs.rmSync(folder, { recursive: true });
+  return pipes;
+}
+
+/** Passes a pipe on in whole lines, because a value can be written in several parts. */
+class Stream {
+  #source;
+  #target;
+  #unfinished = '';
+
+  constructor([source, pipe], target) {
+    [this.#source, this.pipe, this.#target] = [source, pipe, target];
+    new (require('node:net').Socket)({ fd: source, writable: false }).on('data', (bytes) => this.#copy(bytes));
   }
 
-  /** Return the redacted rest. */
+  /** Pass on the rest, without waiting for other processes that still have the pipe. */
   end() {
-    return this.#unfinished ? this.add(Buffer.from('\n')) : '';
+    const bytes = Buffer.allocUnsafe(MAX_PIPE_BYTES);
+    try {
+      this.#copy(bytes.subarray(0, fs.readSync(this.#source, bytes)));
+    } catch {
+      // the pipe is empty
+    }
+    if (this.#unfinished) this.#write(redactBytes(`${this.#unfinished}\n`));
+  }
+
+  #copy(bytes) {
+    const lines = (this.#unfinished + bytes.toString('latin1')).split('\n');
+    const rest = lines.pop();
+    let [output, printed] = ['', ''];
+    for (const line of lines) {
+      const marked = OWN_LINE.exec(line);
+      if (marked && Number(marked[1]) === marked[2].length) {
+        output += `${marked[2]}\n`;
+        printed += line.slice(0, marked.index);
+      } else {
+        output += redactBytes(`${printed}${line}\n`);
+        printed = '';
+      }
+    }
+    this.#unfinished = printed + rest;
+    if (this.#unfinished.length > MAX_UNFINISHED_BYTES) {
+      const kept = Math.max(...BYTE_SPELLINGS.map((spelling) => spelling.length)); // the end may be the start of a value
+      const redacted = redactBytes(this.#unfinished);
+      output += redacted.slice(0, -kept);
+      this.#unfinished = redacted.slice(-kept);
+    }
+    this.#write(output);
+  }
+
+  #write(text) {
+    writeAll(this.#target, Buffer.from(text, 'latin1'));
   }
 }
 
-/** Patch the standard streams when they are first used. */
-function install() {
-  for (const name of ['stdout', 'stderr']) {
-    const descriptor = Object.getOwnPropertyDescriptor(process, name);
-    const get = () => {
-      Object.defineProperty(process, name, descriptor);
-      return patch(process[name]);
-    };
-    Object.defineProperty(process, name, { ...descriptor, get });
+/** Errors from a closed output are ignored. */
+function writeAll(descriptor, bytes) {
+  for (let rest = bytes; rest.length; ) {
+    try {
+      rest = rest.subarray(fs.writeSync(descriptor, rest));
+    } catch (error) {
+      if (error.code !== 'EAGAIN') return;
+    }
   }
 }
 
-function patch(stream) {
-  const [write, filter] = [stream.write.bind(stream), new LineFilter()];
-  stream.write = (chunk, ...options) => {
-    const bytes = Buffer.from(chunk, typeof options[0] === 'string' ? options[0] : undefined);
-    return write(filter.add(bytes), options.find((option) => typeof option === 'function'));
-  };
-  process.on('exit', () => write(filter.end()));
-  return stream;
-}
-
-/** Pass a child process's pipes on in whole lines. */
-function relay(child) {
-  for (const name of ['stdout', 'stderr']) {
-    const filter = new LineFilter();
-    // A write of the standard stream itself would be filtered a second time.
-    const write = (bytes) => Object.getPrototypeOf(process[name]).write.call(process[name], bytes);
-    child[name].on('data', (bytes) => write(filter.add(bytes))).on('end', () => write(filter.end()));
-    process.on('exit', () => write(filter.end()));
-  }
-}
-
-module.exports = { install, relay };
+module.exports = { startRelay, writeOwnLines };

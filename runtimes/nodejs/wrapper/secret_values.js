@@ -35,4 +35,4 @@ function listSpellings(value) {
   return [...new Set(spellings)];
 }
 
-module.exports = { HAS_SECRETS, redactBytes, redactSecrets };
+module.exports = { BYTE_SPELLINGS, HAS_SECRETS, redactBytes, redactSecrets };

@@ -17,4 +17,5 @@ if __name__ == "__main__":
     sys.modules[_NAME] = package
     if __package__:
         del sys.modules[__package__]
+    import_module(f"{_NAME}.redacted_output").start_relay()  # Before other imports, to keep the relay small.
     import_module(f"{_NAME}.main").run()

@@ -117,7 +117,7 @@ class LineWriter:
             self._has_pending.clear()
             self._flushed_at = time.monotonic()
             lines = [self._pending.popleft() for _ in range(len(self._pending))]
-            data = "".join(lines).encode("utf-8", "backslashreplace")
+            data = redacted_output.mark_own_lines("".join(lines).encode("utf-8", "backslashreplace"))
             while data:
                 data = data[os.write(1, data) :]
 
@@ -211,8 +211,6 @@ def configure(settings: Settings) -> None:
     atexit.register(flush)
     if hasattr(sys.stdout, "reconfigure"):
         sys.stdout.reconfigure(line_buffering=True, write_through=False)
-    if HAS_SECRETS:
-        redacted_output.install()
 
 
 def log_success(context: Context, duration_ms: float, http: Mapping[str, Any] | None = None) -> None:
@@ -291,7 +289,6 @@ def flush() -> None:
     with contextlib.suppress(OSError):
         output.flush()
     printed_lines.flush()
-    redacted_output.flush()
 
 
 def _hide_tokens(text: str) -> str:

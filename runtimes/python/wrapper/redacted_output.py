@@ -1,124 +1,120 @@
-"""Removes the values of secrets from what the function and its child processes print.
+"""Removes the values of secrets from everything that the function and its child processes print.
 
-The standard streams are filtered as they are written, so a crash loses no finished line. Only child processes
-write to pipes. A pipe for this process would block an extension that prints while it holds the GIL.
+With secrets, the first process is only a relay. It starts the runtime as its child, with pipes as the
+standard streams. No way to write can bypass it, and it outlives a crash, whereas a container's other
+processes are killed when the first one ends.
+
+The wrapper's own lines are already redacted, except in the fields that the platform reads, where a value can
+occur by chance. Each starts with a mark and its length, and is passed on unchanged. The length reveals a line
+that other output has interrupted.
 """
 
 import contextlib
-import functools
 import os
 import select
-import sys
-import threading
-from collections.abc import Callable
-from typing import Any
+import signal
+from typing import NoReturn
 
-from .secret_values import redact_secrets
+from .secret_values import HAS_SECRETS, list_spellings, redact_secrets
 
+_MARK = b"\x1e"
 _MAX_UNFINISHED_BYTES = 256 * 1024
 _CHUNK_BYTES = 64 * 1024
+_MAX_PIPE_BYTES = 1024 * 1024
+_FORWARDED = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2)
+
+_is_relayed = False
 
 
-class _LineFilter:
-    """Holds output back until its line ends, because a value can be written in several parts."""
-
-    def __init__(self, write: Callable[[bytes], object]) -> None:
-        self._write, self.unfinished = write, bytearray()
-
-    def write(self, data: bytes) -> int:
-        """Take the place of a binary stream's `write`."""
-        lines, newline, rest = bytes(memoryview(data)).rpartition(b"\n")
-        if newline:
-            self._write_redacted(lines + newline)
-        self.unfinished += rest
-        if len(self.unfinished) >= _MAX_UNFINISHED_BYTES:
-            self.flush()
-        return len(lines) + len(newline) + len(rest)
-
-    def flush(self) -> None:
-        """End the unfinished line."""
-        if self.unfinished:
-            self._write_redacted(b"\n")
-
-    def _write_redacted(self, end: bytes) -> None:
-        start, self.unfinished = self.unfinished, bytearray()
-        self._write(os.fsencode(redact_secrets(os.fsdecode(bytes(start) + end))))
+def start_relay() -> None:
+    """Continue in a child process if the function has secrets."""
+    global _is_relayed
+    if not HAS_SECRETS:
+        return
+    streams = [_Stream(2), _Stream(1)]  # The reason of a failed start must be the log's last line.
+    if child := os.fork():
+        _relay(child, streams)
+    for stream in streams:
+        stream.redirect()
+    _is_relayed = True
 
 
-class _Pipe:
-    """A standard stream of child processes."""
+def mark_own_lines(data: bytes) -> bytes:
+    """Return the wrapper's own lines as they must be written to standard output."""
+    if not _is_relayed:
+        return data
+    return b"".join(b"%s%d %s\n" % (_MARK, len(line), line) for line in data.split(b"\n")[:-1])
+
+
+class _Stream:
+    """Passes a pipe on in whole lines, because a value can be written in several parts."""
 
     def __init__(self, target: int) -> None:
-        self._source, self.descriptor = os.pipe()
-        os.set_blocking(self._source, False)
-        self._target, self._lock = target, threading.Lock()
-        self._filter = _LineFilter(self._write)
-        threading.Thread(target=self._copy_forever, name="output", daemon=True).start()
+        self._target, self._unfinished = target, b""
+        self.source, self._pipe = os.pipe()
+        os.set_blocking(self.source, False)
 
-    def flush(self) -> None:
-        """Pass on what the processes have written so far."""
-        self._copy()
-        self._filter.flush()
+    def redirect(self) -> None:
+        """Make the pipe this process's standard stream."""
+        os.dup2(self._pipe, self._target)
+        os.close(self._pipe)
+        os.close(self.source)
 
-    def _copy_forever(self) -> None:
-        while select.select([self._source], (), ()):
-            self._copy()
+    def copy(self, max_bytes: int = _CHUNK_BYTES) -> None:
+        """Pass on the lines that the pipe's content completes."""
+        try:
+            *lines, rest = (self._unfinished + os.read(self.source, max_bytes)).split(b"\n")
+        except BlockingIOError:
+            return
+        output, printed = [], b""
+        for line in lines:
+            start, mark, marked = line.rpartition(_MARK)
+            length, _, own_line = marked.partition(b" ")
+            if mark and length == b"%d" % len(own_line):
+                output.append(own_line + b"\n")
+                printed += start
+            else:
+                output.append(_redact(printed + line + b"\n"))
+                printed = b""
+        self._unfinished = printed + rest
+        if len(self._unfinished) > _MAX_UNFINISHED_BYTES:
+            # The end may be the start of a value.
+            kept = max(len(os.fsencode(spelling)) for spelling in list_spellings())
+            redacted = _redact(self._unfinished)
+            output.append(redacted[:-kept])
+            self._unfinished = redacted[-kept:]
+        self._write(b"".join(output))
 
-    def _copy(self) -> None:
-        with self._lock, contextlib.suppress(OSError):  # The pipe is empty, or the output is closed.
-            self._filter.write(os.read(self._source, _CHUNK_BYTES))
+    def end(self) -> None:
+        """Pass on the rest, without waiting for other processes that still have the pipe."""
+        self.copy(_MAX_PIPE_BYTES)
+        self._write(self._unfinished and _redact(self._unfinished + b"\n"))
 
     def _write(self, data: bytes) -> None:
-        while data:
-            data = data[os.write(self._target, data) :]
+        with contextlib.suppress(OSError):  # A closed output must not block the function.
+            while data:
+                data = data[os.write(self._target, data) :]
 
 
-_filters: list[_LineFilter] = []
-_pipes: dict[int, _Pipe] = {}
+def _relay(child: int, streams: list[_Stream]) -> NoReturn:
+    """Pass on the child's output and this process's signals, and exit with the child's status."""
+    signals, wakeup = os.pipe()
+    os.set_blocking(wakeup, False)
+    signal.set_wakeup_fd(wakeup)
+    for number in (*_FORWARDED, signal.SIGCHLD):
+        signal.signal(number, lambda *_: None)
+    while not (ended := os.waitpid(child, os.WNOHANG))[0]:
+        readable = select.select([signals, *(stream.source for stream in streams)], (), ())[0]
+        if signals in readable and (received := os.read(signals, 1)[0]) in _FORWARDED:
+            os.kill(child, received)
+        for stream in streams:
+            if stream.source in readable:
+                stream.copy()
+    for stream in streams:
+        stream.end()
+    status = os.waitstatus_to_exitcode(ended[1])
+    os._exit(status if status >= 0 else 128 - status)
 
 
-def install() -> None:
-    """Patch the standard streams in place, below their text layer, and `subprocess`."""
-    import subprocess  # Imported lazily.
-
-    for stream in (sys.stdout, sys.stderr):
-        _filters.append(_LineFilter(stream.buffer.write))
-        stream.buffer.write = _filters[-1].write  # type: ignore[method-assign]
-    get_handles = subprocess.Popen._get_handles  # type: ignore[attr-defined]
-
-    @functools.wraps(get_handles)
-    def get_filtered_handles(process: Any, stdin: Any, stdout: Any, stderr: Any) -> Any:
-        return get_handles(process, stdin, _choose_output(stdout, 1), _choose_output(stderr, 2))
-
-    subprocess.Popen._get_handles = get_filtered_handles  # type: ignore[attr-defined]
-    os.register_at_fork(after_in_child=_forget_parent)
-
-
-def flush() -> None:
-    """Write what is held back, before the process exits."""
-    holders: list[_Pipe | _LineFilter] = [*_pipes.values(), *_filters]
-    for each in holders:
-        with contextlib.suppress(OSError, ValueError):
-            each.flush()
-    for stream in (sys.__stdout__, sys.__stderr__) if _filters else ():
-        with contextlib.suppress(OSError, ValueError):
-            if stream:
-                stream.flush()
-
-
-def _choose_output(requested: Any, inherited: int) -> Any:
-    """Return a pipe in place of an argument of `Popen` that means a standard stream."""
-    descriptors: dict[object, int] = {sys.__stdout__: 1, sys.__stderr__: 2, None: inherited}
-    target = descriptors.get(requested, requested)
-    if target not in (1, 2):
-        return requested
-    if target not in _pipes:
-        _pipes[target] = _Pipe(target)
-    return _pipes[target].descriptor
-
-
-def _forget_parent() -> None:
-    """The parent writes its own unfinished lines, and a forked child lacks the threads of the pipes."""
-    _pipes.clear()
-    for each in _filters:
-        each.unfinished.clear()
+def _redact(data: bytes) -> bytes:
+    return os.fsencode(redact_secrets(os.fsdecode(data)))

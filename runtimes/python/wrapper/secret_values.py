@@ -21,13 +21,13 @@ HAS_SECRETS = any(len(value) >= _MIN_CHARACTERS for value in _VALUES)
 
 def redact_secrets(text: str) -> str:
     """Return a text without the values of secrets."""
-    for spelling in _list_spellings():
+    for spelling in list_spellings():
         text = text.replace(spelling, _REDACTED)
     return text
 
 
 @functools.cache
-def _list_spellings() -> list[str]:
+def list_spellings() -> list[str]:
     """Return the forms in which errors quote the values, longest first, because one may contain another."""
     from urllib.parse import quote, quote_plus  # Imported lazily.
 

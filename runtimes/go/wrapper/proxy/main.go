@@ -25,6 +25,9 @@ import (
 )
 
 func main() {
+	if executable, err := os.Executable(); err == nil {
+		wrapper.StartRelay(executable, os.Args)
+	}
 	var hints sourceHints
 	flag.BoolVar(&hints.hasOneServer, "one-server", false, "the source code starts only one server")
 	flag.BoolVar(&hints.readsPort, "reads-port", false, "the source code reads $PORT")
