@@ -95,57 +95,71 @@ class CorrelatedLogs:
         self._searches.close()
 
     def _find(self, search: LogSearch, redact: Redact) -> CorrelatedLines:
-        deadline = self._system.monotonic() + SEARCH_TIMEOUT_SECONDS
-        unstored_since = now_ns(self._system) - STORAGE_LAG_SECONDS * SECOND
-        # The line that names an invocation follows what it printed, and may be on the previous page.
-        until = min(search.until, search.before + SPAN) if search.before else search.until
-        end, only = search.before or search.until, search.functions.function
-        text = unescaped_part(search.event_id) if search.event_id else search.correlation_id
-        pods = defaultdict[FunctionId, list[Mapping[str, Any]]](list)
-        for pod in self._logs.pods(only) if until > unstored_since else ():
-            pods[FunctionId.from_labels(pod)].append(pod)
-        errors, gaps = list[PlatformError](), set[str]()
-
-        def read_candidates(function: FunctionId) -> Iterator[tuple[int, Sequence[PodLine]]]:
-            """Like `StoredLogSource.search`, with the lines that are not stored yet."""
-            for pod in pods.get(function, ()):
-                lines, has_more = self._read_pod(pod, max(search.since, unstored_since))
-                if has_more:
-                    gaps.add(f"the latest lines of {function} are too many to search yet; try again later")
-                yield until, lines if any(text in line.text for line in lines) else ()
-            yield from self._store.search(function, text, search.since, until)
-
-        def search_function(function: FunctionId) -> tuple[list[CorrelatedLine], int]:
-            """Return the matches, and the time before which the deadline has left lines unread, or 0."""
-            candidates, unread_before = dict[tuple[int, str, str], PodLine](), until
-            batches = read_candidates(function)
-            try:
-                while self._system.monotonic() < deadline and unread_before:
-                    unread_before, batch = next(batches, (0, ()))
-                    candidates |= {(line.at, line.pod, line.text): line for line in batch}
-            except PlatformError as error:
-                errors.append(error)
-                unread_before = 0
-            visible = redact([candidates[key] for key in sorted(candidates)])
-            lines = correlated(visible, search.correlation_id, search.event_id)
-            return [CorrelatedLine(function, line) for line in lines if line.at < end], unread_before
-
-        tenant = search.functions.third_party_id
+        scan = _Scan(search, redact, self._logs, self._store, self._system)
+        only, tenant = search.functions.function, search.functions.third_party_id
         listed = [only] if only else self._function_list.ids(tenant, skip_unreadable=True)
         with self._system.executor(_READERS, "event-way") as pool:
-            results = list(pool.map(search_function, filter(search.functions.includes, {*listed, *pods})))
+            results = list(pool.map(scan.search, filter(search.functions.includes, {*listed, *scan.pods})))
         steps = sorted((step for matches, _ in results for step in matches), key=lambda step: step.line.at)
-        if errors and not steps:
-            raise errors[0]
-        notes = [f"some logs could not be read: {error.message}; try again" for error in errors[:1]]
-        notes += sorted(gaps)[:1]
+        if scan.errors and not steps:
+            raise scan.errors[0]
+        notes = [f"some logs could not be read: {error.message}; try again" for error in scan.errors[:1]]
+        notes += sorted(scan.gaps)[:1]
         before = max((unread_before for _, unread_before in results), default=0)
-        if before >= end:  # Another page would begin where this one did.
+        if before >= scan.end:  # Another page would begin where this one did.
             before, notes = 0, [*notes, "the search of the logs timed out; select a tenant or a function"]
         if len(steps) > MAX_LINES:
             before = max(before, steps[-MAX_LINES].line.at)
         page = [step for step in steps if step.line.at >= before]
         return CorrelatedLines(steps=page, before=before, notes=notes)
+
+
+class _Scan:
+    """Reads the logs for one page. Threads may search different functions at the same time."""
+
+    def __init__(
+        self, search: LogSearch, redact: Redact, logs: PodLogs, store: StoredLogSource, system: System
+    ) -> None:
+        self._search = search
+        self._redact = redact
+        self._logs = logs
+        self._store = store
+        self._system = system
+        self._deadline = system.monotonic() + SEARCH_TIMEOUT_SECONDS
+        self._unstored_since = now_ns(system) - STORAGE_LAG_SECONDS * SECOND
+        # The line that names an invocation follows what it printed, and may be on the previous page.
+        self._until = min(search.until, search.before + SPAN) if search.before else search.until
+        self.end = search.before or search.until
+        self.errors, self.gaps = list[PlatformError](), set[str]()
+        self.pods = defaultdict[FunctionId, list[Mapping[str, Any]]](list)
+        for pod in logs.pods(search.functions.function) if self._until > self._unstored_since else ():
+            self.pods[FunctionId.from_labels(pod)].append(pod)
+
+    def search(self, function: FunctionId) -> tuple[list[CorrelatedLine], int]:
+        """Return the matches, and the time before which the deadline has left lines unread, or 0."""
+        candidates, unread_before = dict[tuple[int, str, str], PodLine](), self._until
+        batches = self._read_candidates(function)
+        try:
+            while self._system.monotonic() < self._deadline and unread_before:
+                unread_before, batch = next(batches, (0, ()))
+                candidates |= {(line.at, line.pod, line.text): line for line in batch}
+        except PlatformError as error:
+            self.errors.append(error)
+            unread_before = 0
+        visible = self._redact([candidates[key] for key in sorted(candidates)])
+        lines = correlated(visible, self._search.correlation_id, self._search.event_id)
+        return [CorrelatedLine(function, line) for line in lines if line.at < self.end], unread_before
+
+    def _read_candidates(self, function: FunctionId) -> Iterator[tuple[int, Sequence[PodLine]]]:
+        """Like `StoredLogSource.search`, with the lines that are not stored yet."""
+        search = self._search
+        text = unescaped_part(search.event_id) if search.event_id else search.correlation_id
+        for pod in self.pods.get(function, ()):
+            lines, has_more = self._read_pod(pod, max(search.since, self._unstored_since))
+            if has_more:
+                self.gaps.add(f"the latest lines of {function} are too many to search yet; try again later")
+            yield self._until, lines if any(text in line.text for line in lines) else ()
+        yield from self._store.search(function, text, search.since, self._until)
 
     def _read_pod(self, pod: Mapping[str, Any], since: int) -> tuple[list[PodLine], bool]:
         """Return the lines of a pod after a time, and whether it has more."""
