@@ -62,9 +62,12 @@ def _retry_all(service: Service, args: Namespace, output: Output) -> None:
     _print_report(report, f"{_describe(report, name)} retried", output)
     if report["stopped"]:
         raise CommandError(f"stopped early: {report['stopped']}", hint=f"runs retry --all {name}")
-    if count := len(report["failures"]) + len(report["skipped"]):
-        message = f"{pluralize(count, 'event')} failed again or could not be retried"
-        raise CommandError(message, hint=f"runs ls {name} --state failed")
+    if problems := [
+        f"{pluralize(len(report[key]), 'event')} {what}"
+        for key, what in (("failures", "failed again or could not be retried"), ("skipped", "skipped"))
+        if report[key]
+    ]:
+        raise CommandError("; ".join(problems), hint=f"runs ls {name} --state failed")
     if report["dead_letters"] or report["runs"]:
         output.info(f"  to see the results: kn-lambda runs ls {name}")
 
