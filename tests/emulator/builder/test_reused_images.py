@@ -5,6 +5,7 @@ tests/node builds and invokes the same projects in pods.
 
 import gzip
 import io
+import itertools
 import subprocess
 import tarfile
 
@@ -67,9 +68,8 @@ def contents(folder):
 def configuration(image, dockerfile):
     """Return an image's configuration with the history that Kaniko writes."""
     last = dockerfile[dockerfile.rfind("\nFROM") + 1 :].splitlines()
-    layer_lines = [
-        line for line in last if line in image_layers.CODE_FOLDERS or line.startswith("COPY --from")
-    ]
+    from_code = itertools.dropwhile(lambda line: line not in image_layers.CODE_FOLDERS, last)
+    layer_lines = [line for line in from_code if line.startswith("COPY ")]
     history = [{"created_by": line, "empty_layer": line not in layer_lines} for line in last]
     settings = {"Env": [f"{name}={value}" for name, value in image.config.env.items()]}
     settings |= {"Entrypoint": list(image.config.entrypoint), "WorkingDir": image.config.workdir}
@@ -87,11 +87,10 @@ def compile_program(archive, builder, folder):
 
 
 def layers_of(archive, builder, folder):
-    """Return the layers of a context's image up to that of the code, without compiling a program."""
+    """Return the layers of a context's image up to that of the code."""
     dockerfile = (extract(archive, folder) / "Dockerfile").read_text()
-    stage = dockerfile[dockerfile.rfind("\nFROM") + 1 :]
-    copy_line = next(line for line in reversed(stage.splitlines()) if line in image_layers.CODE_FOLDERS)
-    (folder / "Dockerfile").write_text(stage.rpartition(copy_line)[0])
+    copy_line = next(line for line in reversed(dockerfile.splitlines()) if line in image_layers.CODE_FOLDERS)
+    (folder / "Dockerfile").write_text(dockerfile.rpartition(copy_line)[0])
     image_layers.write_code_layer(archive, image_layers.CODE_FOLDERS[copy_line], 0, code := io.BytesIO())
     return [compress(builder.build_image(folder, "--cache").rootfs), code.getvalue()]
 
