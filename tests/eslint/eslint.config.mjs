@@ -11,5 +11,6 @@ export default [
   // Handlers in examples and templates declare their parameters to show the signature.
   { files: ["examples/**", "runtimes/starters/**"], rules: { "no-unused-vars": ["error", { args: "none" }] } },
   { ignores: [CONSOLE], languageOptions: { globals: globals.node } },
+  { files: ["runtimes/nodejs/wrapper/*.js"], languageOptions: { sourceType: "commonjs" } },
   { files: [CONSOLE], languageOptions: { globals: globals.browser } },
 ];
