@@ -167,6 +167,8 @@ class BlockedRoute:
     """Name of the newest revision, which is ready."""
     percent: int
     """Traffic percentage of the newest revision."""
+    is_missing: bool = False
+    """Whether the older revision was deleted, which says nothing about its code."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -324,15 +324,20 @@ def recreate_revisions(
         in_place = _rollout_in_place(state, deployment.configuration.rollout or environment, now)
         restarted = replace(in_place, stable=0, stable_revision="", is_stable_outdated=bool(in_place.watch))
     else:
-        percent, *steps = rollout.canary_steps or (ALL_TRAFFIC,)
-        waiting = replace(rollout, percent=percent, steps=tuple(steps), stable_revision="")
-        restarted = replace(waiting, began_at=now, step_at=None, failure="")
+        restarted = _begin_without_stable(rollout, now)
     return replace(
         state,
         deployment=replace(deployment, revision=""),
         previous=tuple(replace(earlier, revision="") for earlier in state.previous),
         rollout=restarted,
     )
+
+
+def _begin_without_stable(rollout: Rollout, now: datetime.datetime) -> Rollout:
+    """Return a rollout whose stable revision is gone. A canary waits until that has been created again."""
+    percent, *steps = rollout.canary_steps or (ALL_TRAFFIC,)
+    waiting = replace(rollout, percent=percent, steps=tuple(steps), stable_revision="")
+    return replace(waiting, began_at=now, step_at=None, failure="")
 
 
 def after_interruption(state: FunctionState, now: datetime.datetime) -> FunctionState:
@@ -387,7 +392,8 @@ def observe(transition: Transition) -> Decision:
         and not (observation.lacks_capacity and _awaits_capacity(state, observation.blocked, transition.now))
         and (unblocked := _unblock_route(state, observation.blocked, transition.now)) != state
     ):
-        message = f"{observation.blocked.failed_revision} failed and was removed from the Route"
+        problem = "is missing" if observation.blocked.is_missing else "failed and was removed from the Route"
+        message = f"{observation.blocked.failed_revision} {problem}"
         return Decision(unblocked, (ApplyStack(message=message),))
     if rollout is not None and rollout.awaits_stable:
         return _apply_if_changed(state, _observe_stable_restart(state, rollout, observation, transition.now))
@@ -456,9 +462,14 @@ def _unblock_route(state: FunctionState, blocked: BlockedRoute, now: datetime.da
 
     If that is the stable revision, the newest one gets all traffic, and there is nothing to roll back to. A
     public address stays closed until that revision has passed its probe.
+
+    A canary's stable revision that is only missing is created again. The Route names the missing one until
+    then, so Knative moves no traffic to the canary.
     """
     deployment, rollout, failed = state.deployment, state.rollout, blocked.failed_revision
     assert deployment is not None
+    if blocked.is_missing and rollout and rollout.canary_steps and rollout.stable_revision == failed:
+        return replace(state, rollout=replace(_begin_without_stable(rollout, now), is_stable_outdated=False))
     previous = tuple(
         replace(earlier, revision="") if earlier.revision == failed else earlier for earlier in state.previous
     )

@@ -399,7 +399,10 @@ def _find_blocked_route(service: Json, conditions: Mapping[str, Json]) -> Blocke
     )
     if not failed:
         return None
-    return BlockedRoute(failed_revision=failed, ready_revision=newest, percent=sum(percentages))
+    is_missing = "not found" in routes["message"]
+    return BlockedRoute(
+        failed_revision=failed, ready_revision=newest, percent=sum(percentages), is_missing=is_missing
+    )
 
 
 def _with_pod_status(observation: RolloutObserved, pods: Sequence[Json]) -> RolloutObserved:

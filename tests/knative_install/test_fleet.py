@@ -217,7 +217,7 @@ def test_canary_keeps_its_share_just_after_another_deployment(fleet, tenant):
     assert [fleet.client.invoke(name, {}) for _ in range(20)].count("canary") < 12
 
 
-def test_canary_keeps_its_stable_revision_unless_someone_deletes_it(fleet, tenant):
+def test_canary_keeps_its_stable_revision_even_if_someone_deletes_it(fleet, tenant):
     deploy(fleet, tenant, env={"VERSION": "1"})
     name = deploy(fleet, tenant, env={"VERSION": "2"})
     stable = fleet.list_objects("configurations", tenant)[0]["status"]["latestReadyRevisionName"]
@@ -229,8 +229,8 @@ def test_canary_keeps_its_stable_revision_unless_someone_deletes_it(fleet, tenan
 
     fleet.kubectl("delete", "revision", stable)
 
-    eventually(lambda: read_traffic(fleet, tenant) == [("canary", 100)], SECONDS)
-    assert fleet.client.invoke(name, {}) == "canary"
+    await_canary(fleet, tenant, stable="2")
+    assert [fleet.client.invoke(name, {}) for _ in range(20)].count("canary") < 12
 
 
 def test_function_that_is_deployed_again_is_reached_at_its_new_address(fleet, tenant):

@@ -64,12 +64,32 @@ def test_stable_revision_is_retained_until_the_switch_is_recorded(world):
     assert find_highest_share(world, "v3") == 10
 
 
-def test_deleted_stable_revision_counts_as_failed(world):
+@pytest.mark.parametrize("is_ready", [True, False])
+def test_missing_stable_revision_is_created_again(world, is_ready):
     run(world, "deploy v1")
     send(world, "deploy v2 --canary")
+    if is_ready:
+        world.end_starts()
 
     delete_first_revision(world)
     world.end_starts()
+
+    assert list_shares(world.route("")) == [("v1", 90), ("v2", 10)]
+    assert find_highest_share(world, "v2") == 10
+
+
+def test_canary_waits_if_the_missing_stable_revision_does_not_start_again(world):
+    run(world, "deploy v1")
+    send(world, "deploy v2 --canary")
+    delete_first_revision(world)
+    knative = world.controller("")
+    knative.start_revisions()
+
+    with patch("tests.simulation.knative.has", lambda pod, _: pod["code"] == "v1"):
+        world.end_starts()
+        assert world.describe("")["rollout"]["failure"]
+        assert find_highest_share(world, "v2") == 0
+        run(world, "promote")
 
     assert list_shares(world.route("")) == [("v2", 100)]
 
@@ -86,5 +106,4 @@ def test_public_address_never_reaches_a_replaced_internal_revision(world, is_sta
     world.end_starts()
 
     assert all(access_of(pod) for route in world.routes[""] if route.has_address for pod, _ in route.traffic)
-    shares = [("v3", 100)] if is_stable_missing else [("v1", 90), ("v3", 10)]
-    assert (list_shares(world.route("")), world.route("").has_address) == (shares, True)
+    assert (list_shares(world.route("")), world.route("").has_address) == ([("v1", 90), ("v3", 10)], True)
