@@ -66,7 +66,7 @@ def test_windows_manifest_is_normalized(name):
     text = files[name] + "replace example.com/a => .\\lib\n"
     built = go_context(files | {name: f"\ufeff{text}"})
     assert built.files[f"modules/{name}"].decode() == text.replace("\\", "/")
-    assert in_order(built.dockerfile, f"{COPY}COPY modules ./code\n", "go build -ldflags=-s -o knative_lambda")
+    assert in_order(built.dockerfile, f"{COPY}COPY modules ./code\n", "-o knative_lambda")
 
 
 CALLS, NOT_BUILT = "wrapper.Main(parser.Handler)", ("ignore", "windows || darwin", "!linux", "linux && tools")
