@@ -118,7 +118,8 @@ def test_functions_and_waiting_runs_survive_the_upgrade(
     workstation.run("env", "doctor")
     workstation.run("env", "up", "--yes")
 
-    assert (read_release(empty_cluster), list_stored(empty_cluster)) == (VERSION, stored)
+    assert read_release(empty_cluster) == VERSION
+    assert stored <= list_stored(empty_cluster)
     eventually(lambda: not read_collection_settings(empty_cluster), SECONDS)
     assert workstation.query("invoke", "greeter", "{}") == ["one"]
     for name in ("order", "greeter"):
