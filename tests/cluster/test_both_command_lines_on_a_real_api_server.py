@@ -151,5 +151,5 @@ def test_stacks_are_interchangeable_between_clis(
     assert f"{len(expected) + 1} unchanged" in back
     assert checkout.ok(first, "config", "get", "-s", "dev", "quotaPods").strip() == "33"
     assert [path.name for path in checkout.folder.glob("Pulumi*")] == ["Pulumi.yaml"]
-    checkout.ok(second, "destroy", "-s", "dev", "--yes", "--skip-preview")
+    checkout.ok(second, "destroy", "-s", "dev", "--yes", "--skip-preview", "--run-program")
     assert not server.exists(NAMESPACE)
