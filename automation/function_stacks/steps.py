@@ -7,11 +7,13 @@ from typing import Any, Final, NamedTuple
 
 from automation.functions.plan_model import Difference, Step
 from components.declarations import Component, Resource
+from kn_common import quantities
 
 Json = dict[str, Any]
 
 _SIMPLE_KEY: Final = re.compile(r"[^.\[\]\"]+")
 """Matches keys that need no quotes in a Pulumi property path."""
+_QUANTITY_PATH: Final = re.compile(r"\.(resources\.(requests|limits)\.[\w-]+|emptyDir\.sizeLimit)$")
 JOB: Final = "kubernetes:batch/v1:Job"
 
 
@@ -51,6 +53,7 @@ def plan_steps(
                 and any(_is_under(difference, field) for field in immutable),
             )
             for difference in differences(old["inputs"], after)
+            if not _is_same_quantity(difference)
         )
         if changed or (not is_job and (restore or new.name in unsure)):
             replace_fields = [
@@ -63,6 +66,14 @@ def plan_steps(
             )
     for old in reversed(remaining.values()):
         yield PlannedStep(step_of("delete", old), None)
+
+
+def _is_same_quantity(difference: Difference) -> bool:
+    """Pulumi's provider records `1000m` as `1`, which must not replace a running Job."""
+    if not _QUANTITY_PATH.search(difference.path):
+        return False
+    before, after = (quantities.parse(str(value)) for value in (difference.before, difference.after))
+    return before is not None and before == after
 
 
 def compare_components(

@@ -303,9 +303,9 @@ def test_invalid_state_is_left_unchanged(state, why, site):
     assert site.storage.backend.read(REF.checkpoint_key) == state
 
 
-def job(name, is_finished=False):
+def job(name, is_finished=False, **spec):
     metadata = {"name": name, "namespace": "n"}
-    manifest = {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": {"of": name}}
+    manifest = {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": {"of": name, **spec}}
     ignored = ("metadata", "spec") if is_finished else ()
     return program(kubernetes_resource("job", manifest, ignore_changes=ignored), of=name)
 
@@ -320,6 +320,16 @@ def test_interrupted_replacement_does_not_rerun_build(verb, goes_on, left, site)
     site.die_before(verb, job("second"))
     site.up(goes_on)
     assert list(site.live) == left
+
+
+@cases(("1000m", "1", False), ("1001m", "1", True), ("1", "1000m", True))
+def test_another_spelling_of_a_quantity_does_not_replace_a_job(cpu, variable, is_replaced, site):
+    def apply(cpu, variable):
+        container = {"resources": {"limits": {"cpu": cpu}}, "env": [{"name": "A", "value": variable}]}
+        site.up(job("first", containers=[container]))
+        return [each["metadata"]["uid"] for each in site.cluster.objects.values()]
+
+    assert (apply("1", "1") != apply(cpu, variable)) == is_replaced
 
 
 def test_failed_delete_stays_recorded(site):
