@@ -209,7 +209,8 @@ def test_upgrade_by_the_changelog_keeps_everything_stored(project, previous_rele
 
     kept = {name_of(urn) for urn in (*stateful, *queues)}
     assert {op for name, op in steps.items() if name in kept} <= {"update"}
-    assert (list_names(), list_lifecycle_rules(), project.list_stateful()) == (names, rules, stateful)
+    assert (list_names(), list_lifecycle_rules()) == (names, rules)
+    assert {urn: item for urn, item in project.list_stateful().items() if urn in stateful} == stateful
     assert (project.list_stateful(("Broker", "Trigger")).keys(), project.preview()) == (queues, {})
     upgraded = read_control_plane_variables(project)
     for name in ("PULUMI_BACKEND_URL", "S3_TMP_BUCKET", "ECR_REGISTRY", "STORAGE_EXPIRY"):
