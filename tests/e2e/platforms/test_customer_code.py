@@ -40,7 +40,7 @@ async def test_example_and_guide_work_with_one_token(tmp_path, monkeypatch, caps
         done = await asyncio.to_thread(
             subprocess.run, [python, "-B", *arguments], capture_output=True, **installed.place
         )
-        assert done.returncode == 0, done.stderr
+        assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
 
     with reserve_port() as port:

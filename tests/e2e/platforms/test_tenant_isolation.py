@@ -41,7 +41,8 @@ ENVELOPE = {"specversion": "1.0", "source": "network.notifi.globex"}
 
 @contextlib.asynccontextmanager
 async def platform(work, **keys):
-    session = Session(data=work / "run", cache=work / "cache", configuration=stack_configuration.load(keys))
+    configuration = stack_configuration.load(keys)
+    session = Session(work / "run", work / "cache", configuration=configuration, dead_letter_api=True)
     try:
         await session.start()
         with make_discoverable(work):
