@@ -5,6 +5,7 @@ import contextlib
 import os
 import shutil
 import signal
+from urllib.parse import urlsplit
 
 import pytest
 
@@ -31,7 +32,7 @@ async def platform(work, taken=""):
     session = Session(data=work / "run", cache=work / "cache")
     async with contextlib.AsyncExitStack() as stack:
         if taken:
-            port = int(taken.rpartition(":")[2])
+            port = urlsplit(taken).port
             await stack.enter_async_context(await asyncio.start_server(lambda *_: None, "127.0.0.1", port))
         stack.push_async_callback(session.stop)
         await session.start()
