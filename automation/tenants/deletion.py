@@ -91,6 +91,8 @@ class TenantDeletions:
             await self.stage_manager.delete_secrets(tenant_id, stage)
         await self.delete_dead_letters(tenant)  # Before the runs, to which a purge adds entries.
         await self.delete_outcomes(tenant)
+        if is_final:  # Before the erasure, because audit events are stored when they are sent.
+            await asyncio.to_thread(self._send_events, functions)
         # A run that is ending writes entries, which could not be found once its index is gone.
         if not await asyncio.to_thread(self._stop_runs, tenant, functions) or is_final:
             await asyncio.to_thread(self._erase, tenant, functions, should_stop)
@@ -138,6 +140,12 @@ class TenantDeletions:
             self.durable.stop_all(function)
         return any(map(self.deps.open_runs.list_for, functions))
 
+    def _send_events(self, functions: Sequence[FunctionId]) -> None:
+        """Send the events that a restart has left in the functions' records."""
+        if outbox := self.deps.outbox:
+            for record in map(self.deps.names.read, functions):
+                outbox.send(record.stack, record.state)
+
     def _erase(self, tenant: str, functions: Sequence[FunctionId], should_stop: ShouldStop) -> None:
         deps, erasure = self.deps, Erasure(self.deps, tenant, functions)
         with deps.system.executor(_THREADS, TASK) as pool:
@@ -160,8 +168,6 @@ class TenantDeletions:
                     with contextlib.suppress(InvalidEvent):  # It is another tenant's.
                         deps.secret_owners.require_for_tenant(tenant_id, [reference.secret], dry_run=True)
                         deps.secret_storage.delete(reference.secret)
-            if deps.outbox:
-                deps.outbox.send(record.stack, state)
             deps.revision_code.reconcile(state, deps.revision_code.hashes(record.stack), forgotten=True)
             deps.names.claim(state.function)
             deps.stacks.remove(record.stack, expect=record.version)
