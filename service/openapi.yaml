@@ -542,8 +542,9 @@ paths:
         '504': *invocation_error
       security: [{token: []}, {}]
       requestBody:
-        content: {application/json: {schema: {}}, application/octet-stream: {schema: {type: string, format: binary}}}
-        description: The payload that the function receives as its event.
+        # With a second media type, generated Python clients cannot tell which one a body has, and fail.
+        content: {application/json: {schema: {}}}
+        description: The payload that the function receives as its event. Send bytes as `application/octet-stream`.
     parameters: &function
     - &third_party_in_path
       name: third_party_id
