@@ -6,6 +6,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from kn_lambda.errors import Exit
+from local.emulator.images import ImageStore
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -71,7 +72,10 @@ async def test_only_wrapped_image_gets_public_traffic(kn, session, http, tmp_pat
         for path, text in files.items():
             (folder / path).write_text(text)
         await kn(f"deploy {name}")
-        return json.loads((await kn(f"describe {name} -o json"))[1])["revisions"][0]["image_uri"]
+        built = json.loads((await kn(f"describe {name} -o json"))[1])["revisions"][0]["image_uri"]
+        private = f"{built.partition('/')[0]}/knative-lambda-tenants-local/demo/{name}:1"
+        ImageStore(session.data / "images").tag(private, built.partition("@")[2])
+        return private
 
     async def publish(image, status):
         spec = {"env": {"TOKEN": TOKEN}, "http": {"public": True, "tokenFrom": "TOKEN"}}

@@ -33,7 +33,7 @@ PAGES = (
 
 def run_scenario(terminal, addresses, folder):
     def kn(*words, token=""):
-        with mock.patch.dict(os.environ, KN_LAMBDA_TOKEN=token):
+        with mock.patch.dict(os.environ, {"KN_LAMBDA_TOKEN": token} if token else {}):
             status, out, err = terminal.run_blocking(shlex.join(words))
         return status, out or err
 

@@ -10,6 +10,7 @@ from importlib.metadata import PathDistribution, version
 import pytest
 import yaml
 
+from components import service_sources
 from components.operator_releases import NEW_RABBITMQ_IMAGE
 from components.settings import KEYS
 from kn_lambda import platform_code
@@ -43,9 +44,9 @@ print(*sorted(packages))
 
 def copy_checkout(folder):
     project = folder / "clone"
-    for name in ("components", "kn_common", "requirements", "stacks"):
+    for name in (*service_sources.FOLDERS, "requirements", "stacks"):
         shutil.copytree(ROOT / name, project / name)
-    for name in ("Pulumi.yaml", "__main__.py", "requirements.txt"):
+    for name in ("Dockerfile", "Pulumi.yaml", "__main__.py", "requirements.txt"):
         shutil.copy(ROOT / name, project)
     return project
 

@@ -11,7 +11,7 @@ import pytest
 from tests.infrastructure import pulumi_cli
 from tests.node.conftest import REGISTRY, Make
 from tests.node.environment import DEPLOYER, IDS, Environment
-from tests.node.images import Builder, Images
+from tests.node.images import RUN_PREFIX, Builder, Images
 from tests.support.waiting import eventually
 
 SERVICES = "/apis/serving.knative.dev/v1/namespaces/{}/services"
@@ -35,7 +35,8 @@ def environment(make: Make, tmp_path_factory: pytest.TempPathFactory) -> Iterato
     image = builder.build_automation_api(
         pulumi_cli.build(pulumi_cli.DEFAULT_FOLDER.expanduser(), plugin=True)
     )
-    with make(engine="automation-api", serviceImage=image) as environment:
+    sources = f"{REGISTRY}/{RUN_PREFIX}/tests"
+    with make(engine="automation-api", serviceImage=image, functionImageSources=sources) as environment:
         yield environment
     builder.delete_pushed()
     shutil.rmtree(folder)

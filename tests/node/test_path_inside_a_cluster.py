@@ -11,7 +11,7 @@ import urllib.request
 import pytest
 
 from tests.node.conftest import FUNCTIONS, REGISTRY
-from tests.node.environment import Environment
+from tests.node.environment import DEPLOYER, Environment
 from tests.support.registries import MODULE, go_sum
 from tests.support.waiting import eventually
 
@@ -108,7 +108,7 @@ def test_job_survives_rollout_kill_and_drain(environment: Environment) -> None:
             seconds=RUN_SECONDS + 120,
         )
     assert (record["state"], record["attempts"]) == ("succeeded", 2)
-    assert record["result"] == {"tries": 1, "revision": 1}
+    assert environment.read(f"/runs/{run}", token=DEPLOYER)["result"] == {"tries": 1, "revision": 1}
     response_types = eventually(
         lambda: [each.type for each in environment.relay.delivered if b'"tries"' in each.body]
     )

@@ -39,7 +39,8 @@ def replay_code_with_side_effects(
     """
     folder.mkdir()
     (folder / "parser.py").write_text(OLD)
-    assert kn("deploy", folder.name)[0] == Exit.DONE
+    status, output = kn("deploy", folder.name)
+    assert status == Exit.DONE, output
     for price in (5, 7, 9):
         assert kn("invoke", folder.name, json.dumps({"price": price}))[0] == Exit.DONE
     until(lambda: kn("runs", "ls", folder.name, "--grep", '"price": 9', "-o", "json")[1].count("succeeded"))
