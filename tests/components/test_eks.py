@@ -63,7 +63,8 @@ class Project:
         return json.loads(self.run("stack", "export"))["deployment"]["resources"]
 
     def list_stateful(self, kinds=STATEFUL_KINDS):
-        ignored = {"override": None}  # RabbitMQ's pod template, whose change keeps the volumes
+        # A change of RabbitMQ's pod template or configuration keeps the volumes.
+        ignored = {"override": None, "rabbitmq": None}
         return {
             item["urn"]: (
                 item.get("id"),
