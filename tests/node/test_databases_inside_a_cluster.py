@@ -223,7 +223,7 @@ def test_database_guide_ignores_duplicate_events(
         "AWS_SECRET_ACCESS_KEY": KEY["aws_secret_access_key"],
     }
     flags = [f"--env={name}={value}" for name, value in variables.items()]
-    status, output = environment.kn(tmp_path, "deploy", "state", *flags)
+    status, output = environment.kn(tmp_path, "deploy", "state", "--handler=parser.handler", *flags)
     assert status == 0, output
 
     def invoke(event_id: str, **event: object) -> Any:

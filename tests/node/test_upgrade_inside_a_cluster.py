@@ -107,8 +107,9 @@ def test_upgrade_isolates_its_running_function(
         return environment.read("/functions/acme/legacy")["phase"] == "ready"
 
     with ready_triggers(environment.server, environment.namespace), serving(environment, drain_seconds=10):
-        environment.put_files("legacy", {"parser.py": PUBLISHER}, "acme")
-        environment.send("build.start", "legacy", "acme", source_prefix="third-party/acme/parser/legacy/")
+        key = "global/parser/legacy/parser.py"  # Without isolation, that release reads only this location.
+        environment.storage.put_object(Bucket=environment.buckets.source, Key=key, Body=PUBLISHER.encode())
+        environment.send("build.start", "legacy", "acme")
         eventually(is_serving, seconds=240)
         assert invoke({}) == relay.url
 
