@@ -104,8 +104,8 @@ def test_memory_limit_follows_container(taking):
     if subprocess.run(["unshare", "--mount", "true"], capture_output=True, check=False).returncode:
         pytest.skip("a container's limit cannot be laid out here: no mounts are allowed")
     free = taking("limit")
-    limited = 'mount -t tmpfs none /sys/fs/cgroup && echo 100000000 > /sys/fs/cgroup/memory.max && exec "$0"'
-    command = ["unshare", "--mount", "sh", "-c", limited, *free.process.args]
+    limited = 'mount -t tmpfs none /sys/fs/cgroup && echo 100000000 > /sys/fs/cgroup/memory.max && exec "$@"'
+    command = ["unshare", "--mount", "sh", "-c", limited, "sh", *free.process.args]
     env = {"PARSER": "kinds", "TAKES": "limit"}
     with contextlib.closing(FunctionProcess(command, free.folder, env)) as function:
         assert function.started().send({}).result == 90_000_000 < free.send({}).result
