@@ -210,12 +210,11 @@ class Project:
         return {each["urn"]: (each.get("id"), each.get("inputs"), each.get("delete")) for each in resources}
 
 
-@pytest.mark.parametrize(
-    "command_line", ["engine", pytest.param("pulumi", marks=needs("pulumi", "pulumi-resource-kubernetes"))]
+@pytest.fixture(
+    params=["engine", pytest.param("pulumi", marks=needs("pulumi", "pulumi-resource-kubernetes"))]
 )
-def test_no_flag_gets_past_the_check_and_the_stack_can_be_destroyed(
-    command_line, tmp_path, monkeypatch, capsys
-):
+def project(request, tmp_path, monkeypatch, capsys):
+    """A project whose stack `prd` is deployed with Triggers."""
     for name in [name for name in os.environ if name.startswith("PULUMI_")]:
         monkeypatch.delenv(name)
     variables = {
@@ -233,11 +232,15 @@ def test_no_flag_gets_past_the_check_and_the_stack_can_be_destroyed(
     salts.use_fast_keys(monkeypatch)
     # Pulumi's CLI and the Automation API have no such silent preview.
     monkeypatch.setattr(Deployment, "_check_update_hooks", lambda *_: None)
-    project = Project(tmp_path, command_line, capsys)
+    project = Project(tmp_path, request.param, capsys)
     project.run("stack", "init", "prd")
     rendered = {"kubernetes:renderYamlToDirectory": tmp_path / "objects"}
     project.configure(**SMALL, **rendered, environment="prd", eventingDelivery="triggers")
     project.run("up", "--yes")
+    return project
+
+
+def test_no_flag_gets_past_the_check_and_the_stack_can_be_destroyed(project):
     before = project.read_resources()
     project.run("config", "rm", "eventingDelivery")
 
@@ -256,3 +259,31 @@ def test_no_flag_gets_past_the_check_and_the_stack_can_be_destroyed(
     assert project.run("stack", "output", "namespace").strip() == "knative-lambda-prd"
     project.run("destroy", "--run-program", "--yes")
     assert project.read_resources() == {}
+
+
+FAILING_PROGRAM = """
+import pulumi
+from components.platform import Platform
+from components.settings import PlatformSettings
+
+def forbid_deployments(args):
+    if args.type_.endswith(":Deployment"):
+        raise ValueError("our policy forbids Deployments")
+
+opts = pulumi.ResourceOptions(transformations=[forbid_deployments])
+Platform("lambda", PlatformSettings.from_config(pulumi.Config()), opts)
+"""
+
+
+def test_error_inside_the_platform_fails_the_update_and_changes_nothing(project):
+    def read_dependencies():
+        resources = json.loads(project.run("stack", "export"))["deployment"]["resources"]
+        return {each["urn"]: set(each.get("dependencies") or ()) for each in resources}
+
+    before = project.read_resources(), read_dependencies()
+    (project.folder / "__main__.py").write_text(FAILING_PROGRAM)
+
+    for command in (["preview"], ["up", "--yes", "--skip-preview"]):
+        assert "our policy forbids Deployments" in project.run(*command, fails=True)
+
+    assert (project.read_resources(), read_dependencies()) == before
