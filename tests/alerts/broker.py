@@ -19,7 +19,9 @@ from yarl import URL
 
 from local.emulator.eventing.retries import Policy, Response, compile_policy
 from tests.cluster.server import Manifest, RequestRejected, Server
+from tests.rabbitmq.conftest import ARGS
 
+SOURCE = "source"
 _UNAVAILABLE_ERRORS = (AMQPError, ChannelInvalidStateError, OSError, RequestRejected)
 _PARALLELISM = "rabbitmq.eventing.knative.dev/parallelism"
 
@@ -30,7 +32,7 @@ class Broker:
     def __init__(self, server: Server, namespace: str, rabbitmq: str) -> None:
         self.url = ""
         self.stopped: set[str] = set()
-        """Names of Triggers whose dispatcher is stopped."""
+        """Names of Triggers whose dispatcher is stopped, and SOURCE if the RabbitmqSource is."""
         self._server, self._namespace, self._rabbitmq = server, namespace, rabbitmq
         self._triggers: dict[str, Manifest] = {}
         """Triggers by queue name."""
@@ -112,10 +114,27 @@ class Broker:
                         await connection.connect(timeout=5)
                         self._channel = await connection.channel()
                         dispatchers: dict[tuple[str, str], AbstractChannel] = {}
+                        source: AbstractChannel | None = None
                         while not (self._ended.is_set() or self._channel.is_closed):
+                            source = await self._reconcile_source(connection, source)
                             await self._reconcile(connection, self._channel, dispatchers)
                             await asyncio.sleep(2)
                 await asyncio.sleep(1)
+
+    async def _reconcile_source(
+        self, connection: AbstractConnection, channel: AbstractChannel | None
+    ) -> AbstractChannel | None:
+        """Consume the RabbitmqSource's queue, and return the channel that does.
+
+        It discards the automatic replays of dead letters, which would fail again during a later fault.
+        """
+        if channel and SOURCE in self.stopped:
+            await channel.close()
+            return None
+        if not channel and SOURCE not in self.stopped:
+            channel = await connection.channel()
+            await (await channel.get_queue(ARGS.events_queue)).consume(aio_pika.IncomingMessage.ack)
+        return channel
 
     async def _reconcile(
         self,

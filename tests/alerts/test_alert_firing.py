@@ -21,6 +21,7 @@ from components import naming
 from components.manifests.observability.dashboards.panels import LOKI
 from components.manifests.observability.promql import DEAD_LETTERS_JOB, DISPATCHER_PODS, SERVICE_JOB
 from tests.alerts import dependencies
+from tests.alerts.broker import SOURCE
 from tests.alerts.environment import HEALTHY_CODE, SERVICE_MIB, Environment
 from tests.cluster.server import Server
 from tests.components.examples import SCOPE
@@ -32,6 +33,7 @@ from tests.node import public_packages
 from tests.node.conftest import Make
 from tests.node.images import Images
 from tests.node.test_failing_builds import SLOW, installing
+from tests.rabbitmq.conftest import ARGS
 from tests.support.registries import Registries
 from tests.support.waiting import eventually
 
@@ -216,6 +218,15 @@ def no_dispatcher(environment: Environment) -> Iterator[None]:
     environment.broker.stopped.clear()
 
 
+def no_source(environment: Environment) -> Iterator[None]:
+    environment.broker.stopped.add(SOURCE)
+    unread = f'rabbitmq_detailed_queue_consumers{{queue="{ARGS.events_queue}"}} == 0'
+    assert within(0, lambda: environment.prometheus.find(unread))
+    environment.send("sound", only=ARGS.events_queue)
+    yield
+    environment.broker.stopped.clear()
+
+
 def delete_stacks(environment: Environment, stacks: str) -> dict[str, bytes]:
     """Deletes the stacks with this name prefix from the state bucket. Returns their data by key."""
     bucket = {"Bucket": naming.state_bucket("dev")}
@@ -298,6 +309,7 @@ FAULTS = {
     "letters away": Row(HANDLER, "DeliveryPartDown", "dead-letters", 2, "0/0"),
     "slow function": Row(slow_function, "FunctionBacklog", "acme/mail", 10, "acme/mail"),
     "no dispatcher": Row(no_dispatcher, "RabbitMQNoConsumers", "lambda-acme-sound", 2, "lambda-acme-sound"),
+    "no source": Row(no_source, "RabbitMQNoConsumers", "", 2, "pod/"),
     "empty state": Row(
         empty_state, "FunctionsUnknown", "", 2, "acme/mail is running but is missing from the state"
     ),
@@ -308,13 +320,15 @@ FAULTS = {
 }
 ALSO_FIRING = {
     ERRORS: {(LETTERS, "")},
+    "EventsWithheld": {(LETTERS, "")},
     "BuilderServiceDown": {(LETTERS, "")},
     "RabbitMQDown": {("BackgroundTaskFailing", "alerts")},
     "DependencyServiceDown": {(LETTERS, ""), ("DependencyServiceDown", "state")},
 }
 """Alerts that may also fire.
 
-Failed events become dead letters, the task `alerts` sends to the Broker, and the state shares the storage.
+Failed and withheld events become dead letters, the task `alerts` sends to the Broker, and the state shares
+the storage.
 """
 
 

@@ -45,7 +45,8 @@ def queued_events(scope: Scope) -> str:
     consumer. So is the one message with which the consumer's leader records the backlogs.
     """
     consumers = with_label_from_queue(_consumers(scope), "trigger", r"(.+)\.[^.]+")
-    replaced = f"({consumers} == 0 and on (trigger) {consumers} > 0)"
+    # The queues without a Trigger would all match each other.
+    replaced = f"({consumers} == 0 and on (trigger) {consumers} > 0 unless on (trigger) vector(1))"
     idle_leader = (
         f"({scope.broker(DEPTH, f'lambda-events-{scope.environment}-backlog-internal-leader')} == 1)"
     )

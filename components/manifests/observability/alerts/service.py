@@ -88,8 +88,8 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         name="EventsWithheld",
         when=f"{increase_from_zero(withheld, '15m', 'event_type')} > 0",
         lasts="0m",
-        summary="{{ $value }} events of type {{ $labels.event_type }} were dropped because they have no "
-        "thirdpartyid.",
+        summary="{{ $value }} events of type {{ $labels.event_type }} were not delivered because they have "
+        "no thirdpartyid.",
         command=scope.log("event not delivered"),
     )
     yield Alert(

@@ -72,7 +72,7 @@
   at: 1m
   ends: 16m
   labels: {event_type: order.paid}
-  fires: ["1400 events of type order.paid were dropped because they have no thirdpartyid."]
+  fires: ["1400 events of type order.paid were not delivered because they have no thirdpartyid."]
 - alert: MetricsMissing
   case: RabbitMQ answers, and tells nothing of its queues; one that is away has its own alert
   series:
@@ -347,10 +347,11 @@
   labels: {queue: knative-lambda-dev.lambda-a-b.1f, function: lambda-a-b}
   fires: ["Queue knative-lambda-dev.lambda-a-b.1f has no consumer, and 3 events are waiting."]
 - alert: RabbitMQNoConsumers
-  case: the source is gone; some queues, and those of other environments, need no consumer here
+  case: only the source is gone; some queues, and those of other environments, need no consumer here
   series:
     rabbitmq_detailed_queue_consumers{$rabbitmq,queue="lambda-events-dev"}: (1|0)x10
     rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-events-dev"}: 3x10
+    rabbitmq_detailed_queue_consumers{$rabbitmq,queue="lambda-dlq-queue-dev-incoming"}: 1x10
     rabbitmq_detailed_queue_consumers{$rabbitmq,queue="build-events"}: 0x10
     rabbitmq_detailed_queue_messages{$rabbitmq,queue="build-events"}: 3x10
     rabbitmq_detailed_queue_consumers{$rabbitmq,queue="lambda-dlq-queue-dev"}: 0x10
