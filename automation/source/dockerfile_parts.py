@@ -17,6 +17,9 @@ from components.manifests.kaniko import PACKAGE_FILES
 IMAGE: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:/-]{0,400}(?:@sha256:[0-9a-f]{64})?")
 HANDLER: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_./-]{0,249}", re.ASCII)
 
+START_SCRIPT: Final = ("/bin/sh", "/app/wrapper/start.sh")
+"""Precedes an interpreter's command, so that the process which redacts output runs no user's code."""
+
 _FINAL_INSTRUCTIONS: Final = "ENV HOME=/tmp\nUSER 1000:1000\nEXPOSE 8080\n"
 """HOME is for programs that write caches and settings. Only /tmp is writable in a function."""
 

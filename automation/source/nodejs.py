@@ -26,7 +26,13 @@ from typing import Final, NamedTuple
 
 from automation.source import monorepos
 from automation.source.code import Code, as_code
-from automation.source.dockerfile_parts import IMAGE, Toolchain, final_instructions, require_match
+from automation.source.dockerfile_parts import (
+    IMAGE,
+    START_SCRIPT,
+    Toolchain,
+    final_instructions,
+    require_match,
+)
 from automation.source.entry_points import Application
 from automation.source.handler_files import TYPESCRIPT
 from automation.source.manifest_files import InvalidManifest, read_package_json
@@ -247,7 +253,8 @@ def dockerfile(
     `folder` is the function's folder in a monorepo, and `linked` has the packages of its shared code.
     """
     steps = _install_steps(packages, linked, tools, _COPY_BUILD_OUTPUT if build_stage else _COPY_CODE)
-    command = ["node", *(["--enable-source-maps"] if build_stage else []), "/app/wrapper/main.js"]
+    options = ["--enable-source-maps"] if build_stage else []
+    command = [*START_SCRIPT, "node", *options, "/app/wrapper/main.js"]
     return (
         f"{build_stage}FROM {require_match('base_image', tools.base_image, IMAGE)}\n{tools.arguments}"
         "ENV NODE_ENV=production PORT=8080\n"

@@ -14,7 +14,14 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import urlsplit
 
-from automation.source.dockerfile_parts import HANDLER, IMAGE, Toolchain, final_instructions, require_match
+from automation.source.dockerfile_parts import (
+    HANDLER,
+    IMAGE,
+    START_SCRIPT,
+    Toolchain,
+    final_instructions,
+    require_match,
+)
 from automation.source.handler_files import wrapper_handler_name
 from automation.source.manifest_files import InvalidManifest
 from automation.source.python_dependencies import PythonDependencies, detect_dependencies
@@ -101,7 +108,7 @@ def dockerfile(
         "WORKDIR /app\n"
         f"{_COPY_WRAPPER}{steps}"
         f'ENV HANDLER="{require_match("handler", handler, _HANDLER)}"\n'
-        f"{final_instructions([python, '/app/wrapper'], working_directory)}"
+        f"{final_instructions([*START_SCRIPT, python, '/app/wrapper'], working_directory)}"
     )
 
 

@@ -259,6 +259,24 @@ def test_raw_output_is_redacted_and_outlasts_the_function(run, language, crash):
         assert output.count(f"{kind} [redacted]") == 1
 
 
+PRELOADING = {
+    "python": {"sitecustomize.py": "import os\nprint('preloaded', os.environ['KEY'], flush=True)"},
+    "nodejs": {"preload.js": "console.log('preloaded', process.env.KEY);"},
+}
+
+
+@only("python", "nodejs")
+@pytest.mark.parametrize(("value", "shown"), [("hidden-key", "[redacted]"), ("short", "short")])
+def test_preloaded_module_runs_once_and_is_redacted(run, language, value, shown):
+    preloads = {"PYTHONPATH": "code", "NODE_OPTIONS": "--require ./code/preload.js"}
+    function = run(CODE[language] | PRELOADING[language], KEY=value, KNATIVE_LAMBDA_SECRETS="KEY", **preloads)
+
+    assert function.send({}).status == 200
+    function.stop()
+
+    assert function.printed() == [f"preloaded {shown}"]
+
+
 def test_platforms_fields_are_unchanged(function):
     function.send({}, ce_id=SECRETS["LONGER"])
 

@@ -22,6 +22,7 @@ from tests.runtimes.process import FunctionProcess
 
 ROOT = Path(__file__).resolve().parents[2]
 PARSERS = Path(__file__).resolve().parent / "parsers"
+START_SCRIPT = ("/bin/sh", "wrapper/start.sh")
 GO_WRAPPER = ROOT / "runtimes/go/wrapper"
 PATCHED_BUILD = ["sh", str(GO_WRAPPER / go.PATCHED_GO), "build"]
 GO_SETTINGS = {
@@ -91,7 +92,8 @@ class Interpreted:
 
     def start_folder(self, source: Path, env: Mapping[str, str]) -> FunctionProcess:
         """Start the parser of a folder."""
-        return FunctionProcess(self.command, self.lay_out(source), {"PATH": self.search_path, **env})
+        command = (*START_SCRIPT, *self.command)
+        return FunctionProcess(command, self.lay_out(source), {"PATH": self.search_path, **env})
 
     @property
     def search_path(self) -> str:

@@ -4,6 +4,12 @@
 // binary output stays as it is.
 
 const fs = require('node:fs');
+
+// start.sh has moved the options. They are restored before the secrets are read, because they can be one.
+const CHILD_OPTIONS = process.env.KNATIVE_LAMBDA_NODE_OPTIONS;
+delete process.env.KNATIVE_LAMBDA_NODE_OPTIONS;
+if (CHILD_OPTIONS) process.env.NODE_OPTIONS = CHILD_OPTIONS;
+
 const { BYTE_SPELLINGS, HAS_SECRETS, redactBytes } = require('./secret_values');
 
 const MARK = '\x1e';
@@ -16,7 +22,7 @@ delete process.env.KNATIVE_LAMBDA_RELAYED;
 
 /** Run the runtime in a child process if the function has secrets. Return whether this process is now the relay. */
 function startRelay() {
-  if (!HAS_SECRETS || IS_RELAYED) return false;
+  if (IS_RELAYED || !(HAS_SECRETS || CHILD_OPTIONS)) return false;
   const { constants } = require('node:os');
   const [output, errors] = openPipes().map((pipe, index) => new Stream(pipe, index + 1));
   const child = require('node:child_process').spawn(process.execPath, [...process.execArgv, ...process.argv.slice(1)], {

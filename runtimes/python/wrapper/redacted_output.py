@@ -13,6 +13,7 @@ import contextlib
 import os
 import select
 import signal
+import sys
 from typing import NoReturn
 
 from .secret_values import HAS_SECRETS, list_spellings, redact_secrets
@@ -22,26 +23,28 @@ _MAX_UNFINISHED_BYTES = 256 * 1024
 _CHUNK_BYTES = 64 * 1024
 _MAX_PIPE_BYTES = 1024 * 1024
 _FORWARDED = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2)
-
-_is_relayed = False
+_RELAYED_VARIABLE = "KNATIVE_LAMBDA_RELAYED"
+_IS_RELAYED = os.environ.pop(_RELAYED_VARIABLE, None) is not None
 
 
 def start_relay() -> None:
-    """Continue in a child process if the function has secrets."""
-    global _is_relayed
-    if not HAS_SECRETS:
+    """Run the runtime in a child process if the function has secrets. Return only in the runtime."""
+    if _IS_RELAYED or not (HAS_SECRETS or sys.flags.no_site):
         return
-    streams = [_Stream(2), _Stream(1)]  # The reason of a failed start must be the log's last line.
-    if child := os.fork():
-        _relay(child, streams)
-    for stream in streams:
-        stream.redirect()
-    _is_relayed = True
+    if HAS_SECRETS:
+        streams = [_Stream(2), _Stream(1)]  # The reason of a failed start must be the log's last line.
+        if child := os.fork():
+            _relay(child, streams)
+        for stream in streams:
+            stream.redirect()
+        os.environ[_RELAYED_VARIABLE] = "1"
+    arguments = [argument for argument in sys.orig_argv[1:] if argument != "-S"]  # start.sh has added it
+    os.execv(sys.executable, [sys.executable, *arguments])  # noqa: S606 - this process's own command
 
 
 def mark_own_lines(data: bytes) -> bytes:
     """Return the wrapper's own lines as they must be written to standard output."""
-    if not _is_relayed:
+    if not _IS_RELAYED:
         return data
     return b"".join(b"%s%d %s\n" % (_MARK, len(line), line) for line in data.split(b"\n")[:-1])
 

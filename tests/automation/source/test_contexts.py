@@ -46,7 +46,7 @@ WORKDIR /app/code
 ENV HOME=/tmp
 USER 1000:1000
 EXPOSE 8080
-ENTRYPOINT ["/app/venv/bin/python", "/app/wrapper"]
+ENTRYPOINT ["/bin/sh", "/app/wrapper/start.sh", "/app/venv/bin/python", "/app/wrapper"]
 """
 
 

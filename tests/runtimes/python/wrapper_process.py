@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 from tests.runtimes.process import FunctionProcess
-from tests.runtimes.toolchains import add_wrapper, write
+from tests.runtimes.toolchains import START_SCRIPT, add_wrapper, write
 
 INSTALLED = ("site-packages/", "bin/")
 """Files below these are in the project's environment, which is made when there are any."""
@@ -31,4 +31,4 @@ class Function(FunctionProcess):
             folders = {"site-packages": library, "bin": folder / "venv"}
         for name, text in files.items():
             write(folders.get(name.partition("/")[0], folder / "code"), {name: text})
-        super().__init__([python, "wrapper"], folder, env or {})
+        super().__init__([*START_SCRIPT, python, "wrapper"], folder, env or {})
