@@ -55,6 +55,8 @@ OVERFLOW_SECONDS: Final = 3.0
 """Minimum pause between two passes for overflow. Each raises the delivery count of all dead letters."""
 SHARES_SECONDS: Final = 3.0
 """Interval at which the depths are compared with the latest count, and that count is announced."""
+CANCEL_SECONDS: Final = 1.0
+"""Time for a cancelled task to close its connection, before it is cancelled again."""
 
 
 def create_app(settings: Settings) -> Starlette:
@@ -84,17 +86,19 @@ def create_app(settings: Settings) -> Starlette:
         overflow_seconds = (
             min(settings.replay_seconds, OVERFLOW_SECONDS) if settings.rules.has_consumer else 0
         )
-        schedules = asyncio.gather(
+        schedules = (
             run_replay_schedule(scheduler, metrics, settings.replay_seconds),
             run_overflow_replays(scheduler, letters, overflow_seconds),
             run_share_updates(counts, shares, letters),
             _receive_queued(settings.rabbitmq, sink),
         )
+        tasks = [asyncio.create_task(schedule) for schedule in schedules]
         try:
             yield
         finally:
-            schedules.cancel()  # Cancelling loses no dead letters.
-            await asyncio.gather(schedules, return_exceptions=True)
+            # Cancelling loses no dead letters. It is repeated, because the AMQP client can swallow it.
+            while running := [task for task in tasks if task.cancel()]:
+                await asyncio.wait(running, timeout=CANCEL_SECONDS)
             await letters.close()
 
     endpoints = [

@@ -1,6 +1,7 @@
 """Tests the dead-letter service: storing, listing, replaying and purging."""
 
 import asyncio
+import contextlib
 import json
 import shutil
 from unittest.mock import AsyncMock
@@ -177,3 +178,21 @@ async def test_depth_is_nan_while_queue_hangs(client, monkeypatch):
     monkeypatch.setattr(FolderDeadLetterStore, "depth", lambda self: asyncio.Event().wait())
 
     assert {"dlq_depth_gauge NaN", "dlq_poison_depth NaN"} <= await client.scrape()
+
+
+async def test_shutdown_ends_a_task_that_swallows_a_cancellation(program, monkeypatch):
+    tasks = asyncio.Queue()
+
+    async def swallow_once(*_):
+        tasks.put_nowait(asyncio.current_task())
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.Event().wait()
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(app, "run_share_updates", swallow_once)
+    monkeypatch.setattr(app, "CANCEL_SECONDS", 0)
+
+    async with program.app.router.lifespan_context(program.app):
+        task = await tasks.get()
+
+    assert task.cancelled()
