@@ -180,6 +180,7 @@ async def test_depth_is_nan_while_queue_hangs(client, monkeypatch):
     assert {"dlq_depth_gauge NaN", "dlq_poison_depth NaN"} <= await client.scrape()
 
 
+@pytest.mark.virtual_clock
 async def test_shutdown_ends_a_task_that_swallows_a_cancellation(program, monkeypatch):
     tasks = asyncio.Queue()
 
@@ -190,7 +191,6 @@ async def test_shutdown_ends_a_task_that_swallows_a_cancellation(program, monkey
         await asyncio.Event().wait()
 
     monkeypatch.setattr(app, "run_share_updates", swallow_once)
-    monkeypatch.setattr(app, "CANCEL_SECONDS", 0)
 
     async with program.app.router.lifespan_context(program.app):
         task = await tasks.get()
