@@ -130,6 +130,8 @@ class Dependencies:
     # Optional dependencies.
     outbox: Outbox | None = None
     """None means that no events are sent."""
+    fan_out: AsyncEventSink | None = None
+    """Queues events with stored data for their subscribers. None means that no data is stored."""
     outcome_sink: AsyncEventSink | None = None
     scheduler: OutcomeSink | None = None
     dead_letters: DeadLetterSink | None = None

@@ -1,7 +1,8 @@
 """Bucket: an S3 bucket with its policies. No other module creates buckets."""
 
 import json
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 import pulumi
@@ -32,10 +33,8 @@ class BucketArgs:
     """AWS account and region of the bucket."""
     kms_key_arn: str = ""
     """KMS key that encrypts the objects. If empty, an S3-managed key is used."""
-    expire_days: int = 0
-    """Days until objects are deleted. 0 disables expiration."""
-    expire_prefixes: tuple[str, ...] = ("",)
-    """Prefixes of the keys that expire. Other objects are kept."""
+    expire_days: Mapping[str, int] = field(default_factory=dict)
+    """Days until the objects with each key prefix are deleted. Other objects are kept."""
     noncurrent_days: int
     """Days until a replaced or deleted version is removed."""
     busy_prefix: str = ""
@@ -76,9 +75,7 @@ class Bucket(BaseComponent):
         )
         policy = bucket.bucket.apply(lambda actual: json.dumps(tls_only(args.cloud.bucket_arn(actual))))
         encryption = [encryption_rule(args.kms_key_arn)]
-        rules = lifecycle_rules(
-            args.expire_days, args.noncurrent_days, args.expire_prefixes, args.busy_prefix
-        )
+        rules = lifecycle_rules(args.expire_days, args.noncurrent_days, args.busy_prefix)
         settings = [
             add_setting(s3.BucketOwnershipControls, "ownership", rule=owner),
             # S3 rejects concurrent changes of a bucket's access settings.
@@ -118,26 +115,21 @@ def encryption_rule(kms_key_arn: str) -> Manifest:
     return {"apply_server_side_encryption_by_default": by_default, "bucket_key_enabled": True}
 
 
-def lifecycle_rules(
-    expire_days: int, noncurrent_days: int, prefixes: tuple[str, ...] = ("",), busy_prefix: str = ""
-) -> list[Manifest]:
+def lifecycle_rules(expire_days: Mapping[str, int], noncurrent_days: int, busy_prefix: str) -> list[Manifest]:
     """Return the lifecycle rules for objects and their noncurrent versions.
 
-    Objects never expire if `expire_days` is 0. Only objects under one of `prefixes` expire. An S3 rule has at
-    most one prefix. Noncurrent versions under `busy_prefix` are kept for one day only, because they slow down
-    listings. Delete markers also slow down listings, so a rule removes them. That rule is not needed if all
-    objects expire by age.
+    An S3 rule has at most one prefix. Noncurrent versions under `busy_prefix` are kept for one day only,
+    because they slow down listings. Delete markers also slow down listings, so a rule removes them. That rule
+    is not needed if all objects expire by age.
     """
     rules: list[Manifest] = []
 
     def add_rule(name: str, prefix: str = "", **action: Manifest) -> None:
         rules.append({"filter": {"prefix": prefix}, "status": "Enabled", "id": name, **action})
 
-    for number, prefix in enumerate(prefixes if expire_days else ()):
-        add_rule(
-            f"expire-{prefix.strip('/')}" if number else "expire", prefix, expiration={"days": expire_days}
-        )
-    if not (expire_days and "" in prefixes):
+    for number, (prefix, days) in enumerate(expire_days.items()):
+        add_rule(f"expire-{prefix.strip('/')}" if number else "expire", prefix, expiration={"days": days})
+    if "" not in expire_days:
         add_rule("delete-markers", expiration={"expired_object_delete_marker": True})
     add_rule("old-versions", noncurrent_version_expiration={"noncurrent_days": noncurrent_days})
     if busy_prefix:

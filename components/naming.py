@@ -75,6 +75,8 @@ LOGS: Final = "logs/"
 HELD_EVENTS: Final = "runs/held/"
 EXPIRING: Final = (CONTEXTS, BUILDS, "runs/", LOGS)
 """Prefixes that expire in the context bucket: contexts, builds, failed invocations and function logs."""
+EVENT_DATA: Final = "event-data/"
+"""Prefix of the data of large shared events in the context bucket. It expires later than those."""
 
 CONTEXT_TENANT_POSITION: Final = 2
 """The position of the tenant ID among the segments of a `context_folder`."""

@@ -47,6 +47,8 @@ The context bucket, whose objects are deleted after `storageContextDays` (7) unl
 - `logs/_lines/{tenant}/{parser}/…`: function logs by pod.
 - `provenance/{image,source,event}/{digest}/{tenant}/{parser}/…`: the event, code and Job that produced a
   revision. Never deleted.
+- `event-data/{time}-{random}`: the data of a large shared event. See `automation/events/stored_data.py`.
+  Deleted a day later than dead letters and the other objects.
 """
 
 from dataclasses import dataclass
@@ -58,7 +60,7 @@ import pulumi
 from components import naming
 from components.kubernetes_objects import BaseComponent
 from components.manifests.aws_regions import Cloud
-from components.settings.storage import AWS
+from components.settings.storage import AWS, compute_event_data_days
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -124,9 +126,11 @@ class Storage(BaseComponent):
             "context",
             args.context_bucket,
             protect=None,
-            expire_days=args.context_days,
             # Provenance records are in the same bucket, but are kept longer: revisions run for months.
-            expire_prefixes=naming.EXPIRING,
+            expire_days={
+                **dict.fromkeys(naming.EXPIRING, args.context_days),
+                naming.EVENT_DATA: compute_event_data_days(args.context_days),
+            },
             # The key of a context depends on its content, so old versions are useless.
             noncurrent_days=1,
             force_destroy=args.delete_all or args.delete_contexts,

@@ -25,10 +25,14 @@ def check_expiry(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Fi
     """Note if nothing deletes expired objects. The stack's own buckets in AWS have lifecycle rules."""
     variables = service_environment(manifests)
     if variables.get("S3_ENDPOINT") and not variables.get("STORAGE_EXPIRY"):
+        prefixes = (
+            *naming.EXPIRING,
+            *([naming.EVENT_DATA] if variables.get("EVENTING_STORED_DATA") == "true" else []),
+        )
         yield Finding(
             EXPIRY,
             State.NOTE,
-            f"nothing deletes {', '.join(naming.EXPIRING)} in the bucket {variables['S3_TMP_BUCKET']}, "
+            f"nothing deletes {', '.join(prefixes)} in the bucket {variables['S3_TMP_BUCKET']}, "
             "unless you have added lifecycle rules",
             "to delete them after storageContextDays, if only this environment uses the bucket: "
             "python -m engine config set storageExpiry true",

@@ -12,7 +12,7 @@ import botocore.session
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
-from components.naming import FORM_RESULTS
+from components.naming import EVENT_DATA, FORM_RESULTS
 from engine.cli.exit_codes import CliError
 from installer.backup_file import Backup, Entry, Writer
 from kn_common.state_storage.s3_retries import error_code
@@ -69,15 +69,23 @@ class Buckets:
         self._client.close()
 
     def list_etags(self) -> dict[Location, str]:
-        """Return the ETag of each object."""
-        paginator = self._client.get_paginator("list_objects_v2")
+        """Return the ETag of each object, except the data of events. That can be terabytes, and expires."""
         with _translate_errors("list the buckets"):
             return {
                 (bucket, item["Key"]): item.get("ETag", "").strip('"')
                 for bucket in self._names
-                for page in paginator.paginate(Bucket=bucket)
-                for item in page.get("Contents", ())
+                for item in self._list_objects(bucket)
             }
+
+    def _list_objects(self, bucket: str) -> Iterator[Mapping[str, Any]]:
+        paginator = self._client.get_paginator("list_objects_v2")
+        for page in paginator.paginate(Bucket=bucket):
+            for item in page.get("Contents", ()):
+                if bucket == self._names[-1] and item["Key"].startswith(EVENT_DATA):
+                    for rest in paginator.paginate(Bucket=bucket, StartAfter=f"{EVENT_DATA}~"):
+                        yield from rest.get("Contents", ())
+                    return
+                yield item
 
     def read(self, location: Location) -> bytes | None:
         """Return an object's content, or None if it has been deleted."""

@@ -17,6 +17,7 @@ __all__ = [
     "InvalidRequest",
     "Invocation",
     "InvocationFailed",
+    "JsonText",
     "NotFound",
     "Pending",
     "PublishedEvent",
@@ -38,6 +39,7 @@ if TYPE_CHECKING:
         Pending,
         Unavailable,
     )
+    from kn_lambda.sdk.json_values import JsonText
 else:
 
     def __getattr__(name: str) -> object:
@@ -46,5 +48,8 @@ else:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         from importlib import import_module
 
-        modules = (import_module(f"kn_lambda.{each}") for each in ("handler_api", "sdk.errors", "sdk.client"))
+        modules = (
+            import_module(f"kn_lambda.{each}")
+            for each in ("handler_api", "sdk.errors", "sdk.json_values", "sdk.client")
+        )
         return next(getattr(module, name) for module in modules if hasattr(module, name))

@@ -132,6 +132,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         runs=automation.runs,
         lookups=automation.lookups,
         process_exits=automation.process_exits,
+        stored_events=automation.stored_events,
         audit_log=automation.audit_log,
         settings=deps.settings,
     )
@@ -177,7 +178,14 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     identities = _create_identities(settings.identity) if sessions and settings.identity else None
     rejected_events = clients.add(RejectedEvents(settings.refused_events_url))
     deliveries = clients.add(
-        DeliveryEndpoint(service, event_authenticator, rejected_events, automation.lookups, deps.settings)
+        DeliveryEndpoint(
+            service,
+            event_authenticator,
+            rejected_events,
+            automation.lookups,
+            automation.stored_events,
+            deps.settings,
+        )
     )
     build_results = BuildResultEndpoint(service, deps.builds, deps.state)
     dead_letters = automation.held_events.dead_letters if deps.settings.triggers else None
@@ -192,6 +200,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         rejected_events,
         lookups=automation.lookups,
         custom_events=automation.custom_events,
+        stored_events=automation.stored_events,
         invoker=automation.invoker,
         suspended=SuspendedEvents(
             deps.tenants, automation.held_events, automation.lookups, automation.readers

@@ -146,6 +146,7 @@ CONTROL_PLANE_ROUTES: Final = (
     *_routes(
         BROKER_ONLY,
         "GET /delivery/{third_party_id}/{parser_id}",
+        "GET /event-data/{key}",
         scope=TenantScope.IGNORED,
         ports=(Port.BROKER,),
     ),
@@ -426,7 +427,9 @@ DEAD_LETTER_ROUTES: Final = (
 """Routes of the dead-letter service. The control plane also posts events and forwards requests."""
 
 CONSUMER_ROUTES: Final = (
-    *_routes(ANONYMOUS, "POST /", "GET /backlogs", scope=TenantScope.IGNORED, ports=_MAIN_PORTS),
+    *_routes(
+        ANONYMOUS, "POST /", "POST /fan-out", "GET /backlogs", scope=TenantScope.IGNORED, ports=_MAIN_PORTS
+    ),
     *_PROBES,
 )
 """Routes of the consumer. It replaces the Broker, so any client that reaches it can publish."""

@@ -15,7 +15,6 @@ from automation.retention.volume import StorageVolume
 from automation.runs.pods import PodIdentity
 from automation.settings import AutomationSettings
 from components import naming
-from components.delivery_modes import AMQP
 
 POLLED_PREFIXES: Final = (
     journal.DUE,
@@ -64,7 +63,7 @@ def connect(
     volume = StorageVolume(objects.measure_volume) if settings.has_cluster_storage else StorageVolume()
     loki = settings.functions.loki_uri
     pods = KubernetesFunctionLogs(settings)
-    has_reports = settings.environment == "local" or not settings.triggers or settings.switching_to == AMQP
+    has_reports = settings.environment == "local" or settings.sends_to_consumer
     resources = Resources()
     deps: Dependencies = Dependencies(
         resources=resources,
@@ -89,6 +88,7 @@ def connect(
         subscriptions=KubernetesSubscriptions(settings),
         functions=HttpFunctions(settings),
         broker=event_sinks.create_trigger_sink(settings),
+        fan_out=resources.add(event_sinks.create_fan_out_sink(settings)),
         outbox=event_sinks.create_outbox(settings) if settings.outbox_kinds else None,
         scheduler=event_sinks.scheduler_sink(settings),
         outcome_sink=event_sinks.create_outcome_sink(settings),

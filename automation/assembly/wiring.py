@@ -29,6 +29,7 @@ from automation.invocations.process_exits import ProcessExits
 from automation.invocations.signed_invocations import SignedInvocations
 from automation.invocations.state_cache import FunctionStateCache
 from automation.invocations.statistics import InvocationStatistics
+from automation.invocations.stored_events import StoredEvents
 from automation.invocations.subscribers import Subscribers
 from automation.invocations.subscription_watcher import SubscriptionWatcher
 from automation.logs.event_logs import CorrelatedLogs
@@ -210,6 +211,9 @@ def create_automation(deps: Dependencies) -> Automation:
         system,
     )
     senders = EventSenders(deps.function_list.find_by_name, system)
+    automation.stored_events = close_first(
+        StoredEvents(deps.objects, deps.fan_out, deps.volume.has_room_for_event_data, system)
+    )
     automation.custom_events = CustomEventRouter(
         subscribers=automation.subscribers,
         senders=senders,
@@ -220,6 +224,8 @@ def create_automation(deps: Dependencies) -> Automation:
         dead_letters=deps.dead_letters,
         system=system,
         on_loop=lambda *loop: automation.invocations.record_skipped_event(LOOP_STOPPED, *loop),
+        stored_events=automation.stored_events,
+        sends_to_consumer=settings.sends_to_consumer,
     )
     close_first(automation.custom_events)
     automation.durable_functions = durable = DurableFunctions(

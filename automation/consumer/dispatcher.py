@@ -57,6 +57,8 @@ class Dispatcher:
         """How long events have waited while this replica finished none."""
         self.consuming = False
         """Whether the dispatcher is currently consuming from RabbitMQ."""
+        self.do_all_read_stored_data = False
+        """Whether no replica of 0.7.0 ran at the last check. It would fail an event that has a reference."""
 
     @property
     def in_flight(self) -> int:
@@ -122,7 +124,7 @@ class Dispatcher:
 
     async def _consume(self, connection: AmqpConnection) -> None:
         config, queues = self._replica.config, self._queues
-        for queue in (queues.internal, queues.leader, *queues.retries, queues.postponed):
+        for queue in (queues.internal, queues.readers, queues.leader, *queues.retries, queues.postponed):
             await queues.declare(connection, queue)
         self._deliveries.replicas = 1 + await self._count_replicas(connection)
         await self._subscribe(connection, queues.notices, self._on_backlogs)
@@ -135,6 +137,8 @@ class Dispatcher:
         for queue in (queues.leader, queues.internal, *([] if config.is_draining else [queues.events])):
             prefetch = config.prefetch + (_DIRECTORY_PREFETCH if queue == queues.leader else 0)
             await connection.consume(queue, prefetch, partial(self._on_message, connection, queue))
+        await connection.consume(queues.readers, 1, lambda tag, _: connection.acknowledge(tag))
+        await self._check_replicas(connection)
         logger.info("consuming events from %s", config.queue)
         self.consuming = True
 
@@ -163,8 +167,7 @@ class Dispatcher:
                 # While reading pauses, events wait, and a request would get no response.
                 is_waiting = not (connection.is_reading or connection.closed.done())
                 if not is_waiting:
-                    # RabbitMQ reports 0 if the queue does not respond in time.
-                    self._deliveries.replicas = await self._count_replicas(connection) or self.replicas
+                    await self._check_replicas(connection)
                     is_waiting = await self._has_waiting_events(connection)
                 self._check_progress(is_waiting=is_waiting)
                 await self._announce_outcomes()
@@ -187,6 +190,13 @@ class Dispatcher:
         with contextlib.suppress(OSError, QueueFull):  # The next check repeats it.
             async with asyncio.timeout(REPLICA_CHECK_SECONDS):
                 await self._replica.publisher.publish(messages.notice_message(body), exchange)
+
+    async def _check_replicas(self, connection: AmqpConnection) -> None:
+        readers = (await self._queues.declare(connection, self._queues.readers)).consumer_count
+        # RabbitMQ reports 0 if a queue does not respond in time.
+        self._deliveries.replicas = await self._count_replicas(connection) or self.replicas
+        if readers:
+            self.do_all_read_stored_data = readers >= self.replicas
 
     async def _count_replicas(self, connection: AmqpConnection) -> int:
         return int((await self._queues.declare(connection, self._queues.internal)).consumer_count)

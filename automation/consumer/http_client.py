@@ -10,7 +10,7 @@ import logging
 import re
 import socket
 import ssl
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final, NamedTuple, cast
 from urllib.parse import urlsplit
 
@@ -34,6 +34,8 @@ _DEAD_PEER_SECONDS: Final = 10
 """A failed node closes no connection. A live one acknowledges packets, however long its function takes."""
 _BUFFERED_BYTES: Final = 32 * 1024
 """A request of this size fits the peer's receive buffer."""
+_UNSENT_BYTES: Final = 512 * 1024
+"""How much of a streamed body the kernel may hold for a peer. That counts towards the pod's memory."""
 
 logger = logging.getLogger(__name__)
 
@@ -53,6 +55,14 @@ class HttpResponse(NamedTuple):
     def is_success(self) -> bool:
         """Whether the subscriber accepted the request."""
         return 200 <= self.status < 300
+
+
+class StreamedBody(NamedTuple):
+    """A request's body that is read only as fast as its receiver takes it."""
+
+    size_bytes: int
+    read: Callable[[int], Awaitable[bytes]]
+    """Returns the piece at an offset. An error ends the request, and reaches its caller."""
 
 
 class _Origin(NamedTuple):
@@ -90,22 +100,29 @@ class _Connection(asyncio.BufferedProtocol):
         self._owner: asyncio.Task[Any] | None = None
         self._reserved_bytes = FREE_BYTES
         self._memory_poll: asyncio.TimerHandle | None = None
+        self._is_writable = asyncio.Event()
+        self._is_writable.set()
 
-    async def send(self, head: bytes, body: bytes, seconds: float, tenant: str) -> HttpResponse:
+    async def send(
+        self, head: bytes, body: bytes | StreamedBody, seconds: float, tenant: str
+    ) -> HttpResponse:
         self._tenant, self._owner = tenant, asyncio.current_task()
         self._reserved_bytes = FREE_BYTES if tenant else MAX_BODY_BYTES
         loop = asyncio.get_running_loop()
         response: asyncio.Future[HttpResponse] = loop.create_future()
         self._response = response
         self._status = self._size = 0
-        if len(head) + len(body) > _BUFFERED_BYTES:
+        if len(head) + _measure(body) > _BUFFERED_BYTES:
             # This timeout also expires if a live peer does not read, as during a cold start.
             self._set_tcp_options(TCP_USER_TIMEOUT=0)
-        self.transport.writelines((head, body))
         timer = loop.call_later(seconds, self._fail, f"no response within {seconds:g} seconds")
         try:
+            if isinstance(body, StreamedBody):
+                await self._stream(head, body, response)
+            else:
+                self.transport.writelines((head, body))
             return await response
-        except asyncio.CancelledError:
+        except BaseException:
             self.transport.abort()
             raise
         finally:
@@ -113,6 +130,25 @@ class _Connection(asyncio.BufferedProtocol):
             if self._memory_poll:
                 self._memory_poll.cancel()
             self._memory_poll = self._owner = None
+
+    async def _stream(self, head: bytes, body: StreamedBody, response: asyncio.Future[HttpResponse]) -> None:
+        self._set_tcp_options(TCP_NOTSENT_LOWAT=_UNSENT_BYTES)
+        self.transport.write(head)
+        offset = 0
+        while offset < body.size_bytes:
+            await self._is_writable.wait()
+            piece = b"" if response.done() else await body.read(offset)
+            if response.done() or self.transport.is_closing():
+                self.transport.abort()  # The next request would be taken for the rest of this body.
+                return
+            self.transport.write(piece)
+            offset += len(piece)
+
+    def pause_writing(self) -> None:
+        self._is_writable.clear()
+
+    def resume_writing(self) -> None:
+        self._is_writable.set()
 
     def _read_in_turn(self) -> None:
         """Go on reading once there is memory for the whole response."""
@@ -204,6 +240,7 @@ class _Connection(asyncio.BufferedProtocol):
 
     def _finish(self, response: HttpResponse) -> None:
         waiting, self._response = self._response, None
+        self._is_writable.set()
         if waiting and not waiting.done():
             waiting.set_result(response)
 
@@ -219,7 +256,13 @@ class HttpClient:
         """All connections share it, because each read is parsed before the next one."""
 
     async def request(
-        self, method: str, url: str, headers: Mapping[str, str], body: bytes, seconds: float, tenant: str = ""
+        self,
+        method: str,
+        url: str,
+        headers: Mapping[str, str],
+        body: bytes | StreamedBody,
+        seconds: float,
+        tenant: str = "",
     ) -> HttpResponse:
         """Return the response. Raises ValueError for an invalid header name.
 
@@ -231,7 +274,7 @@ class HttpClient:
             raise ValueError(f"{name!a} is not a valid header name")
         origin, start = _parse_url(method, url)
         lines = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
-        head = f"{start}{lines}content-length: {len(body)}\r\n\r\n".encode("latin-1")
+        head = f"{start}{lines}content-length: {_measure(body)}\r\n\r\n".encode("latin-1")
         try:
             connection = self._take_idle(origin) or await self._connect(origin, seconds)
         except OSError as error:
@@ -285,6 +328,10 @@ class HttpClient:
                     self._idle.setdefault(origin, []).append(connection)
         if self._idle:
             self._cleanup = loop.call_later(seconds, self._close_idle, seconds)
+
+
+def _measure(body: bytes | StreamedBody) -> int:
+    return body.size_bytes if isinstance(body, StreamedBody) else len(body)
 
 
 @functools.cache

@@ -30,6 +30,8 @@ class Queues:
         """For retries, replays, and events for which the events queue has no room. It has no limit."""
         self.leader = f"{self.internal}-leader"
         """For events that may need a backlog. RabbitMQ delivers it to one replica, the leader."""
+        self.readers = f"{self.internal}-readers"
+        """Always empty. Its consumers are the replicas that can read stored data, which 0.7.0 cannot."""
         self.retries = [retry_queue(events_queue, str(number + 1)) for number in range(_RETRY_QUEUES)]
         """Without consumers. RabbitMQ moves each event to the internal queue when it expires."""
         self.postponed = f"{events_queue}{RETRY_INFIX}postponed"

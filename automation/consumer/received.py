@@ -26,9 +26,9 @@ class Received(NamedTuple):
 
     async def read_attributes(self, outbox: Outbox) -> dict[str, str]:
         """Return the attributes of the event, whose body may be large."""
-        message = messages.strip_data(self.message)
-        size = len(message.body) if messages.is_structured_message(message) else 0
-        return await outbox.parse(size, messages.event_attributes, message)
+        return await outbox.parse(
+            messages.parsing_cost(self.message), messages.event_attributes, self.message
+        )
 
     def find_destinations(self, routes: Routes, attributes: Mapping[str, str]) -> list[Destination]:
         """Return the receivers that have not got the event yet."""

@@ -4,21 +4,23 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Hashable, Iterator, Mapping
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from automation.consumer import messages
 from automation.consumer.http_client import HttpResponse
 from automation.errors import InvalidEvent
 from automation.events.amqp_message import AmqpMessage
-from automation.events.http_binding import HOLDS_EVENTS
+from automation.events.event_content import JSON, Content
+from automation.events.http_binding import HOLDS_EVENTS, PREFIX
 from automation.events.http_event import HttpEvent, parse_http_event
+from automation.events.json_text import to_json_text
 from automation.events.model import FunctionId
 from automation.events.trace_context import CORRELATION_HEADER, correlation_id, parse_trace
 from automation.events.types import TYPE_PREFIX
 from automation.invocations import routing_decisions
 from automation.invocations.chains import Chain
 from automation.invocations.routing_decisions import NO_SUBSCRIBERS_HEADER, REUSE_SECONDS, RoutingDecision
-from automation.invocations.start_events import TraceContext, event_content, start_event_body
+from automation.invocations.start_events import TraceContext, read_content, start_attributes
 from kn_common.system import System
 
 
@@ -27,8 +29,16 @@ class RoutableEvent(NamedTuple):
 
     event: HttpEvent
     headers: Mapping[str, str]
-    content: Mapping[str, Any]
+    content: Content
     """The data for its start events. `event` has no body, so that a worker process does not return both."""
+
+    def build_routing_request(self) -> tuple[dict[str, str], bytes]:
+        """Return the headers and the body that ask the control plane for the subscribers."""
+        headers = {**self.headers, "accept": routing_decisions.MEDIA_TYPE}
+        if self.event.structured:
+            return headers, to_json_text(self.event.attributes)
+        # A filter must not depend on the content mode, and so on the size of the data.
+        return headers | {f"{PREFIX}datacontenttype": headers.get("content-type", JSON)}, b""
 
 
 class Subscriptions:
@@ -87,7 +97,7 @@ class Subscriptions:
         )
         now = self._system.now()
         for function in functions:
-            yield messages.start_message(start_event_body(function, event.attributes, content, trace), now)
+            yield messages.start_message(start_attributes(function, event.attributes, trace), content, now)
 
 
 def parse_routable(headers: Mapping[str, str], body: bytes) -> RoutableEvent | None:
@@ -96,8 +106,8 @@ def parse_routable(headers: Mapping[str, str], body: bytes) -> RoutableEvent | N
         event = parse_http_event(headers.items(), body)
         if HOLDS_EVENTS in event.attributes or Chain.of(event.attributes).may_be_loop:
             return None
-        return RoutableEvent(replace(event, body=b""), headers, event_content(event))
-    except (InvalidEvent, ValueError, RecursionError):
+        return RoutableEvent(replace(event, body=b""), headers, read_content(event))
+    except InvalidEvent:
         return None
 
 

@@ -97,7 +97,7 @@ class Query:
             info.attributes.get("correlationid", ""),
         ]
         if self.with_data:
-            data = read_bytes(message).decode(errors="replace")
+            data = "" if info.stored_bytes else read_bytes(message).decode(errors="replace")
             texts += [info.event["subject"], find_message(info.response), data]
         return contains_text(texts, self.text)
 

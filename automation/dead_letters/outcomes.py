@@ -4,23 +4,20 @@ Only the program that stores a dead letter knows that no attempt follows, so it 
 consumer, the dead-letter service, or the local platform's Broker.
 """
 
-import base64
-import contextlib
 import datetime
-import json
 import re
 from collections.abc import Mapping
 from typing import Final
 
 from automation.dead_letters import causes
 from automation.dead_letters.model import to_stored_message
-from automation.dead_letters.views import TRANSIENT, DeadLetterInfo, describe
+from automation.dead_letters.views import TRANSIENT, DeadLetterInfo, describe, read_bytes
 from automation.events.amqp_message import AmqpMessage
 from automation.events.field_readers import header_attributes
 from automation.events.function_ids import is_function_id
-from automation.events.http_binding import PREFIX, is_structured
+from automation.events.http_binding import PREFIX
 from automation.events.http_event import HttpEvent
-from automation.events.json_members import find_members
+from automation.events.json_members import find_string
 from automation.events.model import FunctionId, ResponseEvent
 from automation.events.outcome_events import InvocationIds, build_failure, is_from_wrapper, mark_discarded
 from components.event_paths import FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
@@ -149,11 +146,5 @@ def _find_receiver(info: DeadLetterInfo) -> FunctionId | None:
 
 def _read_context(event: AmqpMessage) -> dict[str, str]:
     """Return the `contextId` in an event's data. Decoding all of the data could exhaust the memory."""
-    with contextlib.suppress(ValueError, KeyError, TypeError, RecursionError):
-        members = find_members(event.body)
-        if is_structured(event.content_type):
-            data = members.get("data") or base64.b64decode(json.loads(bytes(members["data_base64"])))
-            members = find_members(bytes(data))
-        if (text := bytes(members["contextId"])).startswith(b'"'):
-            return {"contextId": json.loads(text)}
-    return {}
+    context_id = find_string(read_bytes(event), "contextId")
+    return {} if context_id is None else {"contextId": context_id}

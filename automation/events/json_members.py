@@ -51,6 +51,14 @@ def find_members(body: bytes, *, rejects_duplicates: bool = False) -> dict[str, 
     return members
 
 
+def find_string(body: bytes, name: str) -> str | None:
+    """Return a member of a document if that is an object and the member is a string."""
+    with contextlib.suppress(ValueError, KeyError, RecursionError):
+        if (text := bytes(find_members(body)[name])).startswith(b'"'):
+            return str(json.loads(text))
+    return None
+
+
 def read_items(body: bytes) -> list[bytes]:
     """Return the original text of the items of a valid array in UTF-8."""
     text, position, items = body.decode("latin-1"), body.index(b"[") + 1, []

@@ -15,6 +15,7 @@ from typing import Any, Final, Self
 
 from automation.api_types.functions import FunctionIdJson
 from automation.events.configuration import ALL_FIELDS, EMPTY_CONFIGURATION, Configuration, Layers
+from automation.events.event_content import Content
 from automation.events.job_limits import JobChanges, JobLimits
 from automation.events.json_text import JsonText
 from automation.events.scan_policy import Scan
@@ -598,10 +599,8 @@ class CustomEvent:
     meta: EventMeta
     attributes: Mapping[str, Any]
     """All attributes of the event, including those in `meta`."""
-    payload: JsonText | None
-    """The event data, or None if there is none."""
-    is_bytes: bool = False
-    """Whether the payload is a string with binary data in base64."""
+    content: Content
+    """The event data, as it was sent."""
     function: None = None
 
 

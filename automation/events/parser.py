@@ -5,7 +5,6 @@ JSON. Notifi and newer type names produce the same events. Any other type is rej
 a sender that gets a 2xx expects the platform to act.
 """
 
-import base64
 import datetime
 from collections.abc import Mapping
 from typing import Any, Final
@@ -20,6 +19,7 @@ from automation.events.build_events import (
     successful_build,
     versioned_build_start,
 )
+from automation.events.event_content import DATA, JSON, Content
 from automation.events.field_readers import (
     Fields,
     ParseContext,
@@ -121,10 +121,13 @@ def parse_custom_event(
         name: value.isoformat() if isinstance(value, datetime.datetime) else value
         for name, value in attributes.items()
     }
-    if is_bytes := type(data) is bytes:
-        data = base64.b64encode(data).decode()
-    payload = data if data is None or isinstance(data, JsonText) else to_unescaped_json_text(data)
-    return CustomEvent(meta=meta, attributes=json_attributes, payload=payload, is_bytes=is_bytes)
+    content_type = attributes.get("datacontenttype") or JSON
+    if type(data) is bytes:
+        content = Content(content_type, data)
+    else:
+        text = data if data is None or isinstance(data, JsonText) else to_unescaped_json_text(data)
+        content = Content(content_type, text or b"", DATA)
+    return CustomEvent(meta=meta, attributes=json_attributes, content=content)
 
 
 def is_custom_type(event_type: Any) -> bool:

@@ -20,6 +20,8 @@ import difflib
 import json
 import logging
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
 from typing import Any, Final, Protocol
 
 from automation.concurrency import large_payloads
@@ -28,7 +30,8 @@ from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor, FairSemaphore
 from automation.dead_letters.model import add_failure_attributes, failure_attributes
 from automation.errors import DependencyUnavailable, InvalidEvent
-from automation.events import event_rules
+from automation.events import event_content, event_rules
+from automation.events.event_content import Content, to_header_attributes
 from automation.events.field_readers import format_value
 from automation.events.function_ids import TENANT_ATTRIBUTE, tenant_of
 from automation.events.http_binding import HOLDS_EVENTS
@@ -37,7 +40,6 @@ from automation.events.json_text import encode, to_unescaped_json_text
 from automation.events.model import CustomEvent, FunctionDeploy, FunctionId, Invocation, ResponseEvent
 from automation.events.outbox_events import derive_event_id
 from automation.events.parser import ACCEPTED_TYPES, is_custom_type
-from automation.events.size_limits import MAX_EVENT_BYTES
 from automation.events.tenant_checks import translate_violations
 from automation.invocations import event_routes
 from automation.invocations.chains import CHAIN_ATTRIBUTES, MAX_HOPS, Chain, describe_long_chain
@@ -48,9 +50,10 @@ from automation.invocations.function_triggers import FunctionTriggers
 from automation.invocations.loops import LoopStopped, find_looping
 from automation.invocations.routing_decisions import RoutingDecision, filters_only_on_origin
 from automation.invocations.start_events import TraceContext, start_events
+from automation.invocations.stored_events import StoredEvents
 from automation.invocations.subscribers import Subscribers, Subscription
 from automation.invocations.subscription_watcher import SubscriptionWatcher
-from automation.outbox.cloudevents import Message, structured
+from automation.outbox.cloudevents import Message, encode_event, structured
 from automation.outbox.sinks import AsyncEventSink, EventRejected
 from automation.periodic.periodic_tasks import ShouldStop
 from components import naming
@@ -102,7 +105,11 @@ class CustomEventRouter:
         system: System = REAL,
         *,
         on_loop: Callable[[FunctionId, Mapping[str, str], str], None],
+        stored_events: StoredEvents,
+        sends_to_consumer: bool,
     ) -> None:
+        self._stored_events = stored_events
+        self._sends_to_consumer = sends_to_consumer
         self._on_loop = on_loop
         self._subscribers = subscribers
         self._senders = senders
@@ -272,8 +279,8 @@ class CustomEventRouter:
                 with contextlib.suppress(InvalidEvent, EventRejected):
                     self._dead_letter(message, error.message)
 
-    async def publish(self, event: CustomEvent) -> None:
-        """Publish an event to the Broker. Raises PlatformError."""
+    async def publish(self, event: CustomEvent, subscribers: Sequence[FunctionId]) -> None:
+        """Publish an event to the Broker, or queue it for its subscribers. Raises PlatformError."""
         meta = event.meta
         trace = TraceContext(
             correlation_id=meta.correlation_id, traceparent=meta.traceparent, tracestate=meta.tracestate
@@ -281,24 +288,37 @@ class CustomEventRouter:
         attributes = {**event.attributes, **trace.attributes()}
         with translate_violations():
             event_rules.check_size({name: value for name, value in attributes.items() if value is not None})
-        # Base64 expands data that was within the request's limit, and a later hop could not tell the sender.
-        if (size := len(event.payload or b"")) > MAX_EVENT_BYTES:
-            raise InvalidEvent(
-                f"the data is {size} bytes as JSON or base64, but at most {MAX_EVENT_BYTES} are allowed; "
-                "upload large data to a bucket and send its location"
-            )
-        data = {"data_base64" if event.is_bytes else "data": event.payload}
-        message = structured({**attributes, **data}, has_sender=not meta.is_from_broker)
-        await self._publish(message)
+        content = await self._choose_mode(event.content, attributes)
+        async with self._hold_slot():
+            await self._require_subscriptions()
+            if (
+                subscribers
+                and content.is_binary_mode
+                and self._may_store(texts := to_header_attributes(attributes))
+            ):
+                with _translate_rejection():
+                    if await self._stored_events.publish(texts, content, subscribers):
+                        return
+            await self._send(replace(encode_event(attributes, content), has_sender=not meta.is_from_broker))
+
+    def _may_store(self, attributes: Mapping[str, str]) -> bool:
+        """Return whether an event is shared, and its routing needs no more than its subscribers."""
+        is_shared = TENANT_ATTRIBUTE not in attributes and self._subscribers.is_shared_source(attributes)
+        return is_shared and HOLDS_EVENTS not in attributes and not Chain.of(attributes).may_be_loop
+
+    async def _choose_mode(self, content: Content, attributes: Mapping[str, Any]) -> Content:
+        is_string = not content.is_binary_mode and content.data.startswith(b'"')  # Only that is decoded.
+        cost = len(content.data) if is_string else 0
+        choose = partial(event_content.choose_mode, may_escape=self._sends_to_consumer)
+        chosen = await large_payloads.run(cost, choose, content, attributes)
+        event_content.check_size(chosen)
+        return chosen
 
     async def publish_checked(self, event: CheckedEvent) -> None:
         """Publish the event of a tenant's function to the Broker. Raises PlatformError."""
         headers = dict(event.headers)
         content_type = headers.pop("content-type", _JSON)
         message = Message(body=event.body, content_type=content_type, headers=headers, has_sender=True)
-        await self._publish(message)
-
-    async def _publish(self, message: Message) -> None:
         async with self._hold_slot():
             await self._require_subscriptions()
             await self._send(message)

@@ -127,7 +127,7 @@ class InvocationHandler:
         if subscribers and not event.meta.is_from_broker:
             self.require_room(find_only_tenant(event.attributes, subscribers))
         if not event.meta.dry_run:
-            await self.custom_events.publish(event)
+            await self.custom_events.publish(event, subscribers)
         return replies.event_published(event.meta, [str(subscriber) for subscriber in subscribers])
 
     def _start_follow_up(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:

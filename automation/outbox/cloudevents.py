@@ -5,7 +5,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from automation import schemas
-from automation.events.encoding import to_structured_body
+from automation.events.encoding import to_binary_headers, to_structured_body
+from automation.events.event_content import Content, to_header_attributes
 from automation.events.http_binding import STRUCTURED
 from automation.events.json_text import encode
 from automation.events.model import FunctionId
@@ -31,6 +32,15 @@ class Message:
 def structured(event: Mapping[str, Any], *, has_sender: bool = False) -> Message:
     """Return the request that sends an event. Attributes that are None are omitted."""
     return Message(body=to_structured_body(event), content_type=STRUCTURED, has_sender=has_sender)
+
+
+def encode_event(attributes: Mapping[str, Any], content: Content) -> Message:
+    """Return the request that sends an event in the mode of its content."""
+    if not content.is_binary_mode:
+        return structured({**attributes, **content.to_members()})
+    headers = to_binary_headers(to_header_attributes(attributes))
+    headers.pop("content-type", None)
+    return Message(body=content.data, content_type=content.content_type, headers=headers)
 
 
 def source(function: FunctionId) -> str:

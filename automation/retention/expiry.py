@@ -1,4 +1,4 @@
-"""Applies `storageContextDays` to the objects below `naming.EXPIRING`.
+"""Applies `storageContextDays` to the objects below `naming.EXPIRING`, and expires the data of events.
 
 On AWS, lifecycle rules delete them. Elsewhere this task does, if `storageExpiry` is set and the bucket is
 this environment's. A lifecycle rule knows only an object's age, so the task protects what is still needed on
@@ -19,7 +19,7 @@ from automation.ports import DeploymentEngine
 from automation.retention.holds import HoldFinder, Holds
 from automation.retention.ownership import BucketOwnership
 from components import naming
-from components.settings.storage import StorageSettings
+from components.settings.storage import StorageSettings, compute_event_data_days
 from kn_common.system import System
 
 TASK: Final = "retention"
@@ -70,6 +70,7 @@ class ObjectExpiry:
         system: System,
     ) -> None:
         self._retention = datetime.timedelta(days=settings.context_days)
+        self._event_data_retention = datetime.timedelta(days=compute_event_data_days(settings.context_days))
         self._is_enabled = settings.expiry
         self._ownership = ownership
         self._objects = objects
@@ -96,8 +97,10 @@ class ObjectExpiry:
         now = self._clock()
         cutoff, count = now - self._retention, 0
         deletes = self._is_enabled and self._ownership.is_proven()
-        if deletes:  # First, because logs have no holds, and the other steps need room.
+        if deletes:  # First, because these have no holds, and the other steps need room.
             count += delete_older(self._objects, naming.LOGS, cutoff, Holds(), should_stop)
+            data_cutoff = now - self._event_data_retention
+            count += delete_older(self._objects, naming.EVENT_DATA, data_cutoff, Holds(), should_stop)
         holds = self._holds.find_all(should_stop)
         copies = dict(self._objects.list_modified(naming.RETAINED_BUILDS))
         candidates = self._list_candidates(holds, deletes=deletes)

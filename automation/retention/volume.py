@@ -57,6 +57,10 @@ class StorageVolume:
         """Return whether logs, histories and failures may be stored. Raises DependencyUnavailable."""
         return self.read().share >= _DETAIL_SHARE
 
+    def has_room_for_event_data(self) -> bool:
+        """Return whether events' data may be stored. It displaces no logs. Raises DependencyUnavailable."""
+        return self.read().share >= WARNING_SHARE
+
     def require_room_for_code(self) -> None:
         """Raise DependencyUnavailable unless an upload or a build context may be stored."""
         if (free := self.read()).share < _CODE_SHARE:

@@ -25,8 +25,8 @@ SKIP_CONTAINERS: Final = "eks.amazonaws.com/skip-containers"
 CONTEXT_KEYS: Final = "build-context/*"
 """Keys of build contexts, see `naming.context_folder`."""
 
-RECORD_KEYS: Final = ("builds/*", "runs/*", "logs/*")
-"""Keys of builds, failed invocations and function logs in the context bucket. Builds cannot read them."""
+RECORD_KEYS: Final = ("builds/*", "runs/*", "logs/*", "event-data/*")
+"""Keys of builds, runs, function logs and events' data in the context bucket. Builds cannot read them."""
 
 PROVENANCE_KEYS: Final = "provenance/*"
 """Keys of provenance records in the context bucket."""

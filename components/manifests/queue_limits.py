@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any, Final
 
-_WEEK_MS: Final = 7 * 24 * 3600 * 1000
+DEAD_LETTER_DAYS: Final = 7
 _MAX_BYTES: Final = 2_000_000_000
 """Maximum size of each queue of events or dead letters. Forwarding queues have a tenth.
 
@@ -27,7 +27,7 @@ FORWARDING: Final[Mapping[str, Any]] = {
 }
 """Limits of queues that immediately forward their events to another queue."""
 DEAD_LETTERS: Final[Mapping[str, Any]] = {
-    "message-ttl": _WEEK_MS,
+    "message-ttl": DEAD_LETTER_DAYS * 24 * 3600 * 1000,
     "max-length": 50_000,
     "max-length-bytes": _MAX_BYTES,
     "overflow": "reject-publish",

@@ -110,6 +110,13 @@ class DeliverySettings(Group):
 
     New events use the mode of `eventingDelivery`. The other mode delivers the events that it already has.
     """
+    eventing_stored_data: bool | None = setting(values.flag, None, variable="EVENTING_STORED_DATA")
+    """Whether the data of a large shared event is stored once, instead of being queued for each subscriber.
+
+    It applies with `eventingDelivery: amqp`, and uses [the context bucket](../operations/large-events.md).
+
+    Default: `true` if the stack creates the buckets in AWS.
+    """
     consumer_replicas: int | None = setting(values.count, None)
     """Number of the consumer's pods, with `eventingDelivery: amqp`.
 

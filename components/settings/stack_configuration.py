@@ -183,6 +183,8 @@ class PlatformSettings(Group):
             result |= to_variables(RegistrySettings, unused_image_minutes="")
         if self.storage.provider == AWS:
             result |= to_variables(StorageSettings, expiry="")
+            if self.delivery.eventing_stored_data is None and self.delivery.over_amqp:
+                result |= to_variables(DeliverySettings, eventing_stored_data=True)
         result |= to_variables(ControlPlaneVariables, storage_ownership=self.storage_ownership)
         result |= to_variables(StorageSettings, region=self.storage_region)
         return result | to_variables(DriftSettings, checks_per_minute=self.drift.rate(self.engine))

@@ -7,6 +7,7 @@ from typing import Any, ClassVar, Final
 import pulumi
 
 from components import naming
+from components.manifests.queue_limits import DEAD_LETTER_DAYS
 from components.settings import values
 from components.settings.fields import SECRET, Group, from_environment_name, setting
 
@@ -15,6 +16,11 @@ AWS: Final = "aws"
 S3_COMPATIBLE: Final = "s3-compatible"
 """Existing buckets on a server with S3's API."""
 STORAGE_PROVIDERS: Final = (AWS, S3_COMPATIBLE)
+
+
+def compute_event_data_days(context_days: int) -> int:
+    """Return the days until the stored data of an event expires. A read renews it only once a day."""
+    return max(DEAD_LETTER_DAYS, context_days) + 1
 
 
 def _provider(environment: str, explicit: Mapping[str, Any]) -> str:

@@ -107,6 +107,8 @@ def show(args: Namespace, output: Output) -> None:
     output.result(letter, format_pairs(details), [letter["id"]])
     if letter.get("data_withheld"):
         output.info("  viewing the data and the error text requires the `data` permission")
+    elif reason := letter.get("data_missing"):
+        output.info(f"  {reason}")
     if run:
         output.info(f"  next: kn-lambda runs show {run}")
     output.info(f"  to replay it: kn-lambda dlq replay {letter['id'][:12]}{poison}")

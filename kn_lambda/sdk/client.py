@@ -36,7 +36,7 @@ from kn_lambda.sdk.errors import (
     Unavailable,
     translate_errors,
 )
-from kn_lambda.sdk.json_values import build_data_fields, decode_body, encode_json, encode_payload, to_plain
+from kn_lambda.sdk.json_values import decode_body, encode_json, encode_payload, to_event_headers, to_plain
 from kn_lambda.sdk.names import PRODUCTION, check_id, qualify_name, qualify_tenant, require_string
 from kn_lambda.sdk.polling import poll
 from kn_lambda.sdk.support import MAX_PAGE_SIZE, SupportMethods
@@ -278,10 +278,10 @@ class Client(SupportMethods):
             raise InvalidRequest(f"a shared source does not reach the stage {stage!r}; pass a tenant")
         tenant_id = None if tenant is None else qualify_tenant(tenant, stage)
         event = build_event(type, None, id=id, thirdpartyid=tenant_id)
-        event |= {"source": source, **build_data_fields(data)}
-        if allow_no_subscribers:
-            event["allownosubscribers"] = True
-        reply = self._request("POST", "/events", event, repeatable=False).json()
+        event |= {"source": source, **({"allownosubscribers": "true"} if allow_no_subscribers else {})}
+        content_type, body = encode_payload(data)
+        headers = {**to_event_headers(event), "Content-Type": content_type}
+        reply = self._transport.request("POST", "/events", body, headers=headers, repeatable=False).json()
         return PublishedEvent(id=event["id"], subscribers=tuple(reply["takers"]))
 
     @translate_errors()

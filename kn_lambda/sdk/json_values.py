@@ -4,8 +4,10 @@ import base64
 import datetime
 import json
 from collections.abc import Mapping
+from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any, Final, TypeVar, cast
+from urllib.parse import quote
 from uuid import UUID
 
 from kn_lambda.sdk.errors import InvalidRequest, InvocationFailed
@@ -13,6 +15,21 @@ from kn_lambda.sdk.errors import InvalidRequest, InvocationFailed
 _BINARY: Final = "application/octet-stream"
 
 _Json = TypeVar("_Json")
+
+
+@dataclass(frozen=True)
+class JsonText:
+    """JSON that is already encoded, such as a node's response. It is sent as it is."""
+
+    text: str | bytes
+
+    def encode(self) -> bytes:
+        """Return the text in UTF-8. The platform checks its syntax. Raises InvalidRequest."""
+        if not (isinstance(self.text, str | bytes | bytearray) and self.text):
+            raise InvalidRequest(
+                f"JsonText has {self.text!r:.40}; allowed: JSON in str or bytes; pass other data directly"
+            )
+        return self.text.encode("utf-8", "backslashreplace") if isinstance(self.text, str) else self.text
 
 
 def encode_json(value: Any) -> bytes:
@@ -24,18 +41,26 @@ def encode_json(value: Any) -> bytes:
     return text.encode("utf-8", "backslashreplace")  # An unpaired surrogate gets its JSON escape.
 
 
-def build_data_fields(data: Any) -> dict[str, Any]:
-    """Return the members of a structured event that hold its data."""
-    if isinstance(data, bytes | bytearray):
-        return {"datacontenttype": _BINARY, "data_base64": base64.b64encode(data).decode()}
-    return {"data": data}
-
-
 def encode_payload(payload: Any) -> tuple[str, bytes]:
-    """Return the content type and the body of an invocation. Raises InvalidRequest."""
+    """Return the content type and the body of an event or an invocation. Raises InvalidRequest."""
+    if isinstance(payload, JsonText):
+        return "application/json", payload.encode()
     if isinstance(payload, bytes | bytearray):
         return _BINARY, bytes(payload)
     return "application/json", encode_json(payload)
+
+
+def to_event_headers(event: Mapping[str, Any]) -> dict[str, str]:
+    """Return an event's attributes for binary mode, in which no hop reads the data. Raises InvalidRequest."""
+    headers = {}
+    for name in sorted(event.keys() - {"data", "datacontenttype"}):
+        try:
+            headers[f"Ce-{name}"] = quote(event[name].encode(), safe=":/")
+        except (AttributeError, UnicodeError):
+            raise InvalidRequest(
+                f"invalid {name} {event[name]!a:.80}; allowed: a string of Unicode"
+            ) from None
+    return headers
 
 
 def decode_body(result: Mapping[str, Any]) -> Any:

@@ -24,15 +24,16 @@ from automation.dead_letters.display import run_of
 from automation.dead_letters.filters import MAX_COUNT
 from automation.dead_letters.redaction import redact_dead_letter
 from automation.dead_letters.stores import DeadLetterQueue
-from automation.dead_letters.views import MAX_NAME_LENGTH
-from automation.errors import DependencyUnavailable, PlatformError, StackBusy
-from automation.events import untrusted_json
+from automation.dead_letters.views import MAX_NAME_LENGTH, describe_body
+from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
+from automation.events import stored_data, untrusted_json
 from automation.events.function_ids import TENANT_ID
 from automation.events.model import FunctionId
 from automation.events.trace_context import CORRELATION_HEADER
 from automation.invocations.function_lookups import FunctionLookups
 from automation.invocations.process_exits import ProcessExits
 from automation.invocations.start_events import start_event_id
+from automation.invocations.stored_events import StoredEvents
 from automation.outbox.audit_log import AuditEntry, AuditLog
 from automation.runs.record import CALL, Run
 from automation.runs.store import Runs
@@ -88,8 +89,8 @@ class _Failed(DependencyUnavailable):
 class DeadLetterGateway:
     """Forwards requests to the dead-letter service, if a URL is configured. Not thread-safe.
 
-    That service has no access to the cluster or to function records. This class therefore adds the reasons
-    for process exits, and removes the data that the reader may not see.
+    That service has no access to the cluster, to function records or to the buckets. This class therefore
+    adds stored data and the reasons for process exits, and removes the data that the reader may not see.
     """
 
     def __init__(
@@ -100,6 +101,7 @@ class DeadLetterGateway:
         runs: Runs,
         lookups: FunctionLookups,
         process_exits: ProcessExits,
+        stored_events: StoredEvents,
         audit_log: AuditLog,
         settings: AutomationSettings,
     ) -> None:
@@ -108,6 +110,7 @@ class DeadLetterGateway:
         self._runs = runs
         self._lookups = lookups
         self._process_exits = process_exits
+        self._stored_events = stored_events
         self._settings = settings
         self._client = DeadLetterClient(url, connections=_CONNECTIONS) if url else None
         self._readers = BoundedExecutor(_MAX_CONCURRENT, _MAX_QUEUED, "dead-letter requests are in progress")
@@ -151,6 +154,8 @@ class DeadLetterGateway:
         document = json.loads(response.body)
         for letter in (document, *document.get("letters", ())):
             await self._name_receiver(letter)
+        if document.get("content_type") == stored_data.CONTENT_TYPE:
+            document |= await self._restore_data(document.pop("data", "").encode())
         visible = self._data_access(request).dead_letters(self._add_exit_reason(document))
         return replace(response, body=bytes(JSONResponse(visible).body))
 
@@ -205,6 +210,16 @@ class DeadLetterGateway:
             with contextlib.suppress(PlatformError):  # Dead letters stay readable without the state backend.
                 function = await self._lookups.resolve(FunctionId(*relayed.groups()))
                 letter["error_destination"] = self._settings.url_of(function.name)
+
+    async def _restore_data(self, reference: bytes) -> dict[str, Any]:
+        """Return the fields of a dead letter's stored data. Its error stays readable without the bucket."""
+        try:
+            content = await self._stored_events.restore(stored_data.CONTENT_TYPE, reference)
+        except PlatformError as error:
+            is_final = isinstance(error, InvalidEvent)
+            reason = error.message if is_final else "the event's data cannot be read right now; retry later"
+            return {**describe_body(None, b""), "data_missing": reason}
+        return describe_body(content.content_type, content.data)
 
     def _add_exit_reason(self, letter: dict[str, Any]) -> dict[str, Any]:
         """Return a dead letter, with the reason if its function exited during the last delivery.

@@ -20,12 +20,16 @@ from automation.concurrency import large_payloads
 from automation.consumer.dispatcher import Dispatcher
 from automation.consumer.ingress import Ingress
 from automation.consumer.replica import Replica
-from components.event_paths import ACCEPTED_HEADER
+from automation.events.http_binding import is_structured
+from automation.events.size_limits import MAX_API_BYTES
+from automation.invocations.routing_decisions import FanOut
+from components.event_paths import ACCEPTED_HEADER, FAN_OUT_PATH
 from service.consumer.backend import ResultBackend
 from service.consumer.metrics import Metrics
 from service.consumer.settings import Settings, read
 from service.consumer.small_events import SmallEventMiddleware
 from service.events.sent_events import parse_sent_event
+from service.http.errors import NotFound
 from service.http.request_body import ByteBudget
 from service.route_policy import CONSUMER_ROUTES
 from service.routes.routing import Endpoint, build_routes
@@ -61,10 +65,22 @@ def create_app(settings: Settings) -> Starlette:
     async def publish(request: Request) -> Response:
         """Return 202 once the event is in RabbitMQ. A body would be treated as a reply event."""
         async with memory.body(request, http.max_body_bytes, http.body_timeout_seconds) as body:
-            event = await large_payloads.run(len(body), parse_sent_event, request.headers.items(), body)
+            cost = len(body) if is_structured(request.headers.get("content-type")) else 0
+            event = await large_payloads.run(cost, parse_sent_event, request.headers.items(), body)
             request.state.context.describe_unread(event.attributes)
             await ingress.publish(event, is_accepted=ACCEPTED_HEADER in request.headers)
         request.scope["minor"] = True  # Like a Broker's ingress, it logs only failures.
+        return Response(status_code=202)
+
+    async def fan_out(request: Request) -> Response:
+        """Return 202 once each subscriber's event is in RabbitMQ, or 404 as the previous release does."""
+        async with memory.body(request, MAX_API_BYTES, http.body_timeout_seconds) as body:
+            if not dispatcher.do_all_read_stored_data:
+                raise NotFound("not every replica can read stored data yet; send the event with its data")
+            event = FanOut.decode(body)
+            request.state.context.describe_unread(event.attributes)
+            await ingress.fan_out(event)
+        request.scope["minor"] = True
         return Response(status_code=202)
 
     async def list_backlogs(request: Request) -> Response:
@@ -101,6 +117,7 @@ def create_app(settings: Settings) -> Starlette:
     health = Health(check)
     endpoints = [
         Endpoint("POST", "/", publish),
+        Endpoint("POST", FAN_OUT_PATH, fan_out),
         Endpoint("GET", "/backlogs", list_backlogs),
         *health.endpoints(metrics.scrape),
     ]

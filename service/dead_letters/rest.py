@@ -31,9 +31,11 @@ from automation.dead_letters.manager import Admit, DeadLetterManager, NotAllowed
 from automation.dead_letters.shares import DeadLetterShares
 from automation.dead_letters.stores import DeadLetterQueue, DeadLetterStore
 from automation.errors import InvalidEvent
+from automation.events import stored_data
 from automation.events.amqp_message import AmqpMessage
+from automation.events.event_rules import is_nested
 from automation.events.function_ids import NAME
-from automation.events.http_binding import NESTED_EVENTS_PREFIX, PREFIX, is_structured
+from automation.events.http_binding import PREFIX, is_structured
 from automation.events.http_event import structured_attributes
 from automation.events.model import Event, Invocation, JobStart
 from automation.events.parser import MUTATING_TYPES, is_custom_type
@@ -259,7 +261,8 @@ def _contains_events(event: AmqpMessage) -> bool:
         if is_structured(content_type)
         else content_type
     )
-    return data_type.strip().lower().startswith(NESTED_EVENTS_PREFIX)
+    is_reference = content_type == stored_data.CONTENT_TYPE and event.routing_key == START_EVENT
+    return is_nested(data_type) and not is_reference
 
 
 def _parse_event(event: AmqpMessage) -> Event | None:

@@ -25,7 +25,10 @@ from automation.consumer.function_responses import (
     reject_oversized,
 )
 from automation.consumer.http_client import HttpClient, HttpResponse
+from automation.consumer.stored_deliveries import EXPIRED
 from automation.dead_letters.causes import status_with_cause
+from automation.errors import InvalidEvent
+from automation.events import stored_data
 from automation.events.http_binding import PREFIX, TRACE
 from automation.events.outcome_events import mark_discarded
 from automation.events.size_limits import MAX_MESSAGE_BYTES
@@ -33,6 +36,7 @@ from automation.events.trace_context import CORRELATION_HEADER
 from automation.invocations.function_events import is_event
 from automation.invocations.function_lookups import FunctionLookups
 from automation.invocations.gateway_errors import is_activator_timeout
+from automation.invocations.stored_events import StoredEvents
 from automation.settings import AutomationSettings
 from components.event_paths import FUNCTION_DELIVERY_PATH, SINGLE_ATTEMPT_QUERY
 from components.manifests.function import TIMEOUT_MARGIN
@@ -62,12 +66,14 @@ class DeliveryEndpoint:
         authenticator: EventAuthenticator,
         rejected: RejectedEvents,
         lookups: FunctionLookups,
+        stored_events: StoredEvents,
         settings: AutomationSettings,
     ) -> None:
         self._service = service
         self._authenticator = authenticator
         self._rejected = rejected
         self._lookups = lookups
+        self._stored_events = stored_events
         self._settings = settings
         self._http = HttpClient()
         self._budgets = WeakValueDictionary[str, ByteBudget]()
@@ -95,9 +101,7 @@ class DeliveryEndpoint:
         async with budget.reserve(int(length[:12]) if length.isdecimal() else SMALL_BODY_BYTES):
             body = await self._service.read(request, limit_bytes=MAX_MESSAGE_BYTES)
             self._authenticator.admit(request, body, INVOKE_PERMISSION)
-            seconds = MAX_TIMEOUT_SECONDS + TIMEOUT_MARGIN
-            send = partial(self._http.request, "POST", url, headers, body, seconds, function.owner)
-            response = reject_oversized(await await_restart(send))
+            response = reject_oversized(await self._send(url, headers, body, function.owner))
             if is_activator_timeout(response.status, response.body) and self._lookups.find_shortage(function):
                 response = _NO_CAPACITY
             if request.url.query == SINGLE_ATTEMPT_QUERY:
@@ -113,3 +117,13 @@ class DeliveryEndpoint:
         relayed_headers = {**response.headers, **self._service.health.connection_headers}
         status = status_with_cause(response.status or _NO_RESPONSE_STATUS, response.body)
         return Response(response.body, status, relayed_headers)
+
+    async def _send(self, url: str, headers: dict[str, str], body: bytes, tenant: str) -> HttpResponse:
+        if headers.get("content-type") == stored_data.CONTENT_TYPE:  # a dead letter from before a switch
+            try:
+                content = await self._stored_events.restore(stored_data.CONTENT_TYPE, body)
+            except InvalidEvent:
+                return EXPIRED
+            headers, body = {**headers, "content-type": content.content_type}, content.data
+        seconds = MAX_TIMEOUT_SECONDS + TIMEOUT_MARGIN
+        return await await_restart(partial(self._http.request, "POST", url, headers, body, seconds, tenant))

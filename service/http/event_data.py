@@ -5,9 +5,12 @@ data of a custom event, a start event or a response. Such data is parsed again i
 it, so that ordinary events cost nothing more. A custom event's data keeps its text, and so its digits.
 """
 
+import contextlib
+import re
 from codecs import BOM_UTF8
-from typing import Any
+from typing import Any, Final
 
+from automation.concurrency.large_payloads import SHORT_BYTES
 from automation.events.dense_json import is_dense, separate_data
 from automation.events.http_event import structured_attributes
 from automation.events.json_members import read_members
@@ -18,6 +21,8 @@ from automation.events.results import parse_response
 from components.manifests.function import START_EVENT
 from service.http import strict_json
 from service.http.strict_json import InvalidJson, UnsupportedJson
+
+_DATA_NAME: Final = re.compile(rb'"data"[ \t\r\n]*:[ \t\r\n]*')
 
 
 def parse_data(event_type: object, text: bytes) -> Any:
@@ -40,7 +45,11 @@ def parse_data(event_type: object, text: bytes) -> Any:
 
 def parse_structured(body: bytes) -> Any:
     """Return a structured event, whose attributes are always strict JSON. Raises InvalidJson."""
-    if is_dense(body) and is_custom_type(structured_attributes(body).get("type")):
+    if not is_dense(body):
+        with contextlib.suppress(ValueError, RecursionError):  # The strict parser describes the problem.
+            if len(body) > SHORT_BYTES and (event := _parse_custom_event(body)):
+                return event
+    elif is_custom_type(structured_attributes(body).get("type")):
         strict_json.check_syntax(body)
         try:
             envelope, data = separate_data(body)
@@ -63,3 +72,16 @@ def parse_structured(body: bytes) -> Any:
     if isinstance(document, dict) and document.get("data") and is_custom_type(document.get("type")):
         document["data"] = read_members(body)["data"]
     return document
+
+
+def _parse_custom_event(body: bytes) -> dict[str, Any] | None:
+    """Read the data of a structured event only once. Return None unless it is a custom event with `data`."""
+    if not (name := _DATA_NAME.search(body)):
+        return None
+    head = body[: name.end()] + b"null"
+    earlier = strict_json.loads(head + b"}")  # This fails if the name belongs to a nested object.
+    if list(earlier)[-1] != "data" or not is_custom_type(earlier.get("type", "")):
+        return None
+    end = strict_json.find_end(body, name.end())
+    event, data = strict_json.loads(head + body[end:]), JsonText(memoryview(body)[name.end() : end])
+    return {**event, "data": None if data == b"null" else data} if is_custom_type(event.get("type")) else None

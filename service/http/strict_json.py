@@ -46,13 +46,22 @@ def check_syntax(text: bytes) -> None:
     """Raise InvalidJson unless a runtime wrapper can parse a document. The limits of `loads` do not apply."""
     try:
         for part in split_document(text) if is_dense(text) else [text]:
-            json.loads(part.decode(), object_pairs_hook=len, parse_constant=_reject_constant)
+            _VALIDATOR.decode(part.decode())
     except RecursionError:
         raise InvalidJson("nested too deeply; allowed: 900 levels") from None
     except json.JSONDecodeError as error:  # A position would be relative to the part.
         raise InvalidJson(f"malformed JSON: {error.msg if is_dense(text) else error}") from None
     except ValueError as error:
         raise InvalidJson(f"malformed JSON: {error}") from None
+
+
+def find_end(document: bytes, start: int) -> int:
+    """Return where a value ends, and apply `check_syntax` to it in the same pass. It must not be dense.
+
+    Raises ValueError or RecursionError.
+    """
+    text = document[start:].decode()
+    return len(document) - len(text[_VALIDATOR.raw_decode(text)[1] :].encode())
 
 
 _TOO_DEEP: Final = f"nested too deeply; allowed: {MAX_DEPTH} levels"
@@ -79,3 +88,5 @@ def _parse_finite_float(text: str) -> float:
 _DECODER: Final = json.JSONDecoder(
     object_pairs_hook=_reject_duplicate_keys, parse_constant=_reject_constant, parse_float=_parse_finite_float
 )
+_VALIDATOR: Final = json.JSONDecoder(object_pairs_hook=len, parse_constant=_reject_constant)
+"""It keeps no objects, which saves time and memory."""

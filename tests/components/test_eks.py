@@ -210,7 +210,11 @@ def test_upgrade_by_the_changelog_keeps_everything_stored(project, previous_rele
 
     kept = {name_of(urn) for urn in (*stateful, *queues)}
     assert {op for name, op in steps.items() if name in kept} <= {"update"}
-    assert (list_names(), list_lifecycle_rules()) == (names, rules)
+    older_rules = {
+        bucket: [rule for rule in current if rule["ID"] != "expire-event-data"]
+        for bucket, current in list_lifecycle_rules().items()
+    }
+    assert (list_names(), older_rules) == (names, rules)
     assert {urn: item for urn, item in project.list_stateful().items() if urn in stateful} == stateful
     assert (project.list_stateful(("Broker", "Trigger")).keys(), project.preview()) == (queues, {})
     upgraded = read_control_plane_variables(project)

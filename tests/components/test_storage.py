@@ -64,12 +64,15 @@ def test_only_contexts_and_logs_expire():
         "old-versions": ("", versions(1)),
         "expire": ("build-context/", week),
         **{f"expire-{part}": (f"{part}/", week) for part in ("builds", "runs", "logs")},
+        "expire-event-data": ("event-data/", {"expiration": {"days": 8}}),
     }
 
 
 def test_expiring_bucket_has_no_delete_marker_rule():
     """S3 rejects an expiration in days combined with one for delete markers."""
-    args = BucketArgs(bucket="b", cloud=Cloud(account=ACCOUNT, region="r"), expire_days=1, noncurrent_days=1)
+    args = BucketArgs(
+        bucket="b", cloud=Cloud(account=ACCOUNT, region="r"), expire_days={"": 1}, noncurrent_days=1
+    )
     rules = lifecycle(declare(lambda: Bucket("b", args)), "b")
     assert rules.keys() == {"expire", "old-versions", "unfinished-uploads"}
     assert rules["expire"] == ("", {"expiration": {"days": 1}})

@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
+from urllib.parse import urljoin
 
 from automation.adapters.http.http_sinks import CALLBACK_TIMEOUT_SECONDS, HttpSink, SigningSink
 from automation.concurrency import large_payloads
@@ -25,6 +26,7 @@ from automation.outbox.sinks import (
     Sinks,
 )
 from automation.settings import AutomationSettings
+from components.event_paths import FAN_OUT_PATH
 
 BROKER_TIMEOUT_SECONDS: Final = 10.0
 """Timeout of one request to the Broker."""
@@ -101,8 +103,19 @@ def create_trigger_sink(settings: AutomationSettings) -> FailFastSink:
         settings.delivery.broker_uri,
         BROKER_TIMEOUT_SECONDS,
         connections=MAX_CONCURRENT_PUBLISHES,
-        is_knative=not settings.delivery.over_amqp,
+        is_knative=not settings.sends_to_consumer,
     )
+
+
+def create_fan_out_sink(settings: AutomationSettings) -> FailFastSink | None:
+    """Return the consumer's sink for events with stored data, or None if no data is stored.
+
+    During a switch, Triggers may deliver what the consumer has queued.
+    """
+    if settings.triggers or not settings.delivery.eventing_stored_data:
+        return None
+    url = urljoin(settings.delivery.broker_uri, FAN_OUT_PATH)
+    return FailFastSink(url, BROKER_TIMEOUT_SECONDS, connections=1)
 
 
 def create_outbox(settings: AutomationSettings) -> Outbox:
@@ -118,7 +131,7 @@ def create_outbox(settings: AutomationSettings) -> Outbox:
 def create_sinks(settings: AutomationSettings) -> Sinks:
     """Create the event sinks from the settings."""
     delivery = settings.delivery
-    is_knative = delivery.sink_uri == delivery.broker_uri and not delivery.over_amqp
+    is_knative = delivery.sink_uri == delivery.broker_uri and not settings.sends_to_consumer
     sink = BrokerSink(delivery.sink_uri, BROKER_TIMEOUT_SECONDS, is_knative=is_knative)
     broker = GuardedSink(sink, CircuitBreaker(BROKER_POLICY))
     return Sinks(broker, scheduler_sink(settings))

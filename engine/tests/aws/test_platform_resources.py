@@ -85,7 +85,11 @@ def assert_only_contexts_expire(cloud: Cloud) -> None:
         }
         for bucket in (SOURCE, CONTEXT, STATE)
     }
-    assert expiring == {SOURCE: {}, CONTEXT: dict.fromkeys(naming.EXPIRING, 7), STATE: {}}
+    assert expiring == {
+        SOURCE: {},
+        CONTEXT: dict.fromkeys(naming.EXPIRING, 7) | {naming.EVENT_DATA: 8},
+        STATE: {},
+    }
     assert not any("durable/".startswith(prefix) for prefix in naming.EXPIRING), "runs may wait for a year"
 
 

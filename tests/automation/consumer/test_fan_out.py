@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -14,6 +13,7 @@ from automation.consumer.config import DispatcherConfig
 from automation.consumer.http_client import HttpResponse
 from automation.consumer.replica import Replica
 from automation.consumer.subscriptions import Subscriptions, parse_routable
+from automation.events.field_readers import header_attributes
 from automation.events.http_binding import STRUCTURED
 from automation.events.http_event import parse_http_event
 from automation.events.model import FunctionId
@@ -50,11 +50,13 @@ def test_start_event_equals_that_of_the_control_plane_and_is_routed_without_its_
 
     (start,) = Subscriptions(REAL).start_messages(parse_routable(headers, body), FUNCTIONS)
 
-    assert (messages.request_headers(start), start.body) == ({"content-type": STRUCTURED}, expected.body)
-    stripped = messages.strip_data(messages.copy_for_route(start, "function", 0))
-    assert len(stripped.body) < 1000
-    assert messages.event_attributes(stripped) == messages.event_attributes(start)
-    assert messages.strip_data(unmarked := replace(start, headers={})) is unmarked
+    assert messages.event_attributes(start) == header_attributes(expected.headers)
+    assert start.content_type == expected.content_type == "application/json"
+    assert start.body == expected.body == json.dumps(DATA).encode()
+    assert messages.parsing_cost(start) == 0
+    question = parse_routable(headers, body).build_routing_request()
+    assert len(question[1]) < 1000
+    assert parse_http_event(question[0].items(), question[1]).attributes.items() >= ATTRIBUTES.items()
 
 
 @pytest.mark.virtual_clock

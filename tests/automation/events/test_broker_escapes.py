@@ -14,6 +14,7 @@ from automation.events.field_readers import header_attributes
 from automation.events.http_binding import STRUCTURED
 from automation.events.http_event import parse_http_event, structured_attributes
 from automation.events.model import FunctionId
+from automation.events.size_limits import MAX_EMBEDDED_DATA_BYTES
 from automation.invocations import start_events
 from local.emulator.eventing.delivery import Delivery, Route
 from local.emulator.eventing.messages import decode
@@ -67,7 +68,7 @@ async def test_outcome_of_a_dead_letter_is_escaped_only_for_knative(internal_que
     assert connection.publish.await_args.args[0].headers == {"ce-causationid": sent}
 
 
-@pytest.mark.parametrize("size", [1, start_events.MAX_EMBEDDED_DATA_BYTES])
+@pytest.mark.parametrize("size", [1, MAX_EMBEDDED_DATA_BYTES])
 async def test_outcome_of_a_local_dead_letter_names_the_senders_event(size):
     body = json.dumps(EVENT | {"id": "Q1%202026", "data": "x" * size}).encode()
     event, function = parse_http_event([("content-type", STRUCTURED)], body), FunctionId("acme", "pay")

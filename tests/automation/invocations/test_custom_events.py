@@ -13,6 +13,7 @@ import pytest
 
 from automation.dead_letters.causes import is_retryable_status
 from automation.errors import DependencyUnavailable, InvalidEvent
+from automation.events.encoding import to_structured_body
 from automation.events.http_event import parse_http_event
 from automation.events.model import EventMeta, FunctionId
 from automation.events.parser import parse
@@ -20,7 +21,7 @@ from automation.invocations.custom_events import CustomEventRouter
 from automation.invocations.delayed_events import DelayedEvents, allow_all
 from automation.invocations.durable_starts import to_invocation
 from automation.invocations.function_triggers import FunctionTriggers
-from automation.invocations.start_events import TraceContext, start_event_body
+from automation.invocations.start_events import TraceContext, start_attributes
 from automation.invocations.subscribers import Subscribers, Subscription
 from automation.outbox.sinks import EventRejected
 from kn_common.system import REAL
@@ -51,7 +52,16 @@ async def route(message, refusal=None, unknown=None, trigger=None, letters=None)
     broker.error = refusal
     delayed = DelayedEvents(MemoryObjects(), Mock(), allow_all, Mock(), REAL.now, REAL)
     events = CustomEventRouter(
-        subscribers, Mock(), delayed, broker, watcher, FunctionTriggers(trigger), letters, on_loop=Mock()
+        subscribers,
+        Mock(),
+        delayed,
+        broker,
+        watcher,
+        FunctionTriggers(trigger),
+        letters,
+        on_loop=Mock(),
+        stored_events=Mock(),
+        sends_to_consumer=False,
     )
     with contextlib.closing(events):
         try:
@@ -180,7 +190,7 @@ def from_custom_event(**content):
     """Returns the start event that a custom event produces for that function."""
     order = {"specversion": "1.0", "id": "17", "source": "shop/näh", "type": "order.paid", "subject": "17"}
     trace = replace(TRACE, correlation_id="c", traceparent=None)
-    body = start_event_body(FunctionId("shop", "refunds"), order, content, trace)
+    body = to_structured_body(start_attributes(FunctionId("shop", "refunds"), order, trace) | content)
     return {"content-type": "application/cloudevents+json"}, body
 
 

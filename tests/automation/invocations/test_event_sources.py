@@ -35,7 +35,17 @@ async def receives(entry, sender, tenant=None, find=None):
     senders = EventSenders(find or {sender.name: sender}.get, REAL)
     event = {"type": "paid", "source": default_source(sender), "thirdpartyid": sender.third_party_id}
     with contextlib.closing(
-        CustomEventRouter(subscribers, senders, Mock(), Mock(), Mock(), Mock(), on_loop=Mock())
+        CustomEventRouter(
+            subscribers,
+            senders,
+            Mock(),
+            Mock(),
+            Mock(),
+            Mock(),
+            on_loop=Mock(),
+            stored_events=Mock(),
+            sends_to_consumer=False,
+        )
     ) as router:
         functions = await router.subscribers_of(event)
         assert (await router.decide(event)).functions == tuple(functions)
