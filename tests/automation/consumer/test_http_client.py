@@ -215,3 +215,79 @@ async def test_kernel_detects_a_dead_peer(buffered_bytes, user_timeout, exchange
         assert read_option(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
         assert read_option(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) == 5
         assert read_option(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) == user_timeout
+
+
+STREAMED = bytes(range(256)) * 80_000
+PIECE_BYTES = 100_000
+
+
+@contextlib.asynccontextmanager
+async def stream_to(serve, fails_at=None):
+    """Yields a function that posts STREAMED, and the offsets that the client has read."""
+    client, offsets, writers = HttpClient(), [], []
+
+    async def read(offset):
+        if offset == fails_at:
+            raise LookupError
+        offsets.append(offset)
+        return STREAMED[offset : offset + PIECE_BYTES]
+
+    async def accept(reader, writer):
+        writers.append(writer)
+        with contextlib.suppress(OSError, asyncio.IncompleteReadError):
+            while await reader.readuntil(b"\r\n\r\n"):
+                await serve(reader, writer)
+
+    async with await asyncio.start_server(accept, "127.0.0.1", 0) as server:
+        url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        body = http_client.StreamedBody(len(STREAMED), read)
+        yield (lambda: client.request("POST", url, {}, body, 60)), offsets, writers
+        client.close()
+        for writer in writers:
+            writer.transport.abort()
+        await asyncio.gather(*(writer.wait_closed() for writer in writers), return_exceptions=True)
+
+
+async def test_streamed_body_is_read_only_as_fast_as_the_peer_takes_it():
+    may_read = asyncio.Event()
+
+    async def serve(reader, writer):
+        await may_read.wait()
+        assert await reader.readexactly(len(STREAMED)) == STREAMED
+        writer.write(OK)
+
+    async with stream_to(serve) as (post, offsets, connections):
+        first = asyncio.create_task(post())
+        await eventually_async(lambda: offsets and connections)
+        assert max(offsets) < len(STREAMED) / 2
+        may_read.set()
+
+        assert [(await first).body, (await post()).body, len(connections)] == [b"ok", b"ok", 1]
+
+
+async def test_early_response_ends_a_streamed_body_and_its_connection():
+    may_read = asyncio.Event()
+
+    async def serve(_, writer):
+        writer.write(b"HTTP/1.1 503 Restarting\r\ncontent-length: 0\r\n\r\n")
+        await may_read.wait()
+        raise ConnectionError
+
+    async with stream_to(serve) as (post, offsets, connections):
+        assert [(await post()).status, (await post()).status, len(connections)] == [503, 503, 2]
+        assert max(offsets) < len(STREAMED) / 2
+        may_read.set()
+
+
+async def test_peer_never_gets_a_whole_request_whose_body_has_failed():
+    received = asyncio.get_running_loop().create_future()
+
+    async def serve(reader, _):
+        with contextlib.suppress(OSError):
+            await reader.read()
+        received.set_result("the end of the connection")
+
+    async with stream_to(serve, fails_at=3 * PIECE_BYTES) as (post, _, _):
+        with pytest.raises(LookupError):
+            await post()
+        assert await received

@@ -1,0 +1,244 @@
+"""Real blocks to real parsers with `eventingStoredData`, through two consumers, while parts fail."""
+
+import asyncio
+import itertools
+import json
+from collections import defaultdict
+from functools import partial
+
+import httpx
+import pytest
+from aiohttp import web
+
+from automation.events import stored_data
+from benchmarks.delivery.paths import run_program
+from benchmarks.parsers.backend import BLOCK_TYPE, SOURCE, Backend
+from benchmarks.parsers.environment import CONSUMER, CONTROL_PLANE, start_environment
+from benchmarks.storage.s3_server import S3Server
+from kn_lambda import Client, JsonText, Unavailable
+from local.api_tokens import tokens_file
+from tests.support.blocks import TRANSFER, encode_block, generate_block, sum_transfers
+from tests.support.releases import extract_release
+from tests.support.waiting import eventually_async
+
+PARSER = f"""\
+def handler(block, context):
+    logs = (log for receipt in block["receipts"] for log in receipt["logs"])
+    total = sum(log["amount"] for log in logs if log["topics"][0] == "{TRANSFER}")
+    return [block["hash"], total, context.event.id]
+"""
+BROKEN = "def handler(block): raise ValueError('unknown log format')"
+SPEC = {"on": [BLOCK_TYPE], "scaling": {"minReplicas": 1, "maxReplicas": 1}}
+WITHOUT_STORED_DATA = "f8bf2163e"
+SINGLE_ATTEMPT = {"retries": {"attempts": 1}}
+
+
+class Chain:
+    """Publishes blocks as a backend does, and keeps a ledger of their results."""
+
+    def __init__(self):
+        self.environment = None
+        self.expected, self.outcomes = {}, defaultdict(list)
+        self.failing_methods, self.refused_requests = set(), 0
+        self._numbers = itertools.count()
+
+    async def deploy(self, tenant, code=PARSER, **spec):
+        deploy = partial(self.environment.background_client.deploy, spec=SPEC | spec)
+        await asyncio.to_thread(deploy, f"{tenant}/parser", code)
+        dry_run = {"ce-dryrun": "true", "ce-allownosubscribers": "true"}
+        await eventually_async(
+            partial(self.post, "dry run", b"{}", dry_run),
+            until=lambda reply: f"{tenant}/parser" in reply["takers"],
+        )
+
+    async def publish(self, size_bytes=300_000, tenant=None):
+        """Returns the event's ID, which needs escapes in a header."""
+        number = next(self._numbers)
+        block, event_id = generate_block(number, size_bytes, amounts="integers"), f'blök "{number}" 100%'
+        data, client = JsonText(encode_block(block)), Client(self.url, self.token, timeout=10)
+
+        async def send():
+            try:
+                return await asyncio.to_thread(
+                    client.publish, BLOCK_TYPE, data, tenant=tenant, source=SOURCE, id=event_id
+                )
+            except Unavailable:
+                return None
+
+        for name in (await eventually_async(send, 120)).subscribers:
+            self.expected[name.partition("/")[0], event_id] = [block["hash"], sum_transfers(block), event_id]
+        return event_id
+
+    async def require_right_results(self, *tenants):
+        expected = {key: result for key, result in self.expected.items() if key[0] in tenants}
+
+        def find_missing():
+            return [key for key in expected if not any(each["succeeded"] for each in self.outcomes[key])]
+
+        await eventually_async(find_missing, 240, until=lambda missing: not missing)
+        for key, result in expected.items():
+            assert [each["result"] for each in self.outcomes[key]] == [result] * len(self.outcomes[key])
+
+    async def wait_for_outcome(self, tenant, event_id, count=1):
+        return (await eventually_async(lambda: self.outcomes[tenant, event_id][count - 1 :], 120))[0]
+
+    @property
+    def url(self):
+        return f"http://127.0.0.1:{self.environment.variables[CONTROL_PLANE]['PORT']}"
+
+    @property
+    def token(self):
+        return tokens_file(self.environment.setup.session.addresses).read_text().split()[0]
+
+    @property
+    def stored_keys(self):
+        return [key for key in self.environment.s3.objects if stored_data.FOLDER in key]
+
+    async def request(self, method, path, headers=(), **options):
+        headers = {"authorization": f"Bearer {self.token}", **dict(headers)}
+        async with httpx.AsyncClient(headers=headers, trust_env=False, timeout=60) as client:
+            return (await client.request(method, self.url + path, **options)).raise_for_status().json()
+
+    async def post(self, event_id, body, headers):
+        attributes = {"specversion": "1.0", "id": event_id, "source": SOURCE, "type": BLOCK_TYPE}
+        event = {f"ce-{name}": value for name, value in attributes.items()}
+        headers = {"content-type": "application/json", **event, **headers}
+        return await self.request("POST", "/events", headers=headers, content=body)
+
+
+@pytest.fixture
+async def chain(rabbit, tmp_path, monkeypatch):
+    chain, handle = Chain(), S3Server._handle
+
+    async def receive(_, request):
+        outcome = json.loads(await request.content.read())
+        chain.outcomes[outcome["tenant"], outcome["event"]["id"]].append(outcome)
+        return web.Response(status=204)
+
+    async def handle_or_fail(server, request):
+        if stored_data.FOLDER in request.path and request.method in chain.failing_methods:
+            chain.refused_requests += 1
+            return web.Response(status=503, headers={"connection": "close"})
+        return await handle(server, request)
+
+    monkeypatch.setattr(Backend, "_receive", receive)
+    monkeypatch.setattr(S3Server, "_handle", handle_or_fail)
+    async with start_environment(rabbit, tmp_path, consumer_count=2) as chain.environment:
+        yield chain
+
+
+async def test_every_result_is_right_through_kills_and_a_failing_bucket(chain):
+    environment, tenants = chain.environment, ("plain", "serial")
+    await chain.deploy("plain")
+    await chain.deploy("serial", scaling=SPEC["scaling"] | {"containerConcurrency": 1})
+    await chain.deploy("broken", BROKEN)
+    for size_bytes in (600, 12_000, 33_000, 2_000_000, 6_000_000):
+        await chain.publish(size_bytes)
+    await chain.publish(tenant="plain")
+    await chain.require_right_results(*tenants)
+    assert sorted(len(environment.s3.objects[key].data) for key in chain.stored_keys) == [
+        33_000,
+        2_000_000,
+        6_000_000,
+    ]
+
+    async def restart(role):
+        await environment.kill(role)
+        await environment.start(role)
+
+    async def publish_several():
+        for size_bytes in (2_000_000, 100_000, 700_000):
+            await chain.publish(size_bytes)
+
+    for role in (*environment.consumers, CONTROL_PLANE):
+        await publish_several()
+        await asyncio.gather(restart(role), publish_several())
+    await chain.require_right_results(*tenants)
+
+    # An attempt that the bucket's outage used up would be this function's only one.
+    await chain.deploy("once", **SINGLE_ATTEMPT)
+    chain.failing_methods = {"GET"}
+    waiting = await chain.publish()
+    await eventually_async(lambda: chain.refused_requests > 12, 120)
+    chain.failing_methods, stored_count = {"GET", "PUT"}, len(chain.stored_keys)
+    copied = await chain.publish()
+    assert (await chain.wait_for_outcome("once", copied))["succeeded"]
+    assert (chain.outcomes["once", waiting], len(chain.stored_keys)) == ([], stored_count)
+    chain.failing_methods = set()
+    await chain.require_right_results(*tenants, "once")
+
+
+async def test_dead_letter_has_the_data_until_it_expires(chain):
+    await chain.deploy("acme", BROKEN)
+    kept, expired = await chain.publish(), await chain.publish()
+    for event_id in (kept, expired):
+        assert "unknown log format" in (await chain.wait_for_outcome("acme", event_id))["error"]["message"]
+    page = await eventually_async(
+        partial(chain.request, "GET", "/api/dlq/letters"), until=lambda page: len(page["letters"]) == 2
+    )
+    paths = {letter["event_id"]: f"/api/dlq/letters/{letter['id']}" for letter in page["letters"]}
+    text = encode_block(generate_block(0, 300_000, amounts="integers"))
+    (lost_key,) = (key for key in chain.stored_keys if chain.environment.s3.objects[key].data != text)
+    del chain.environment.s3.objects[lost_key]
+
+    letter, without_data = [await chain.request("GET", paths[each]) for each in (kept, expired)]
+
+    assert [each["size_bytes"] for each in (*page["letters"], letter)] == [300_000] * 3
+    assert (letter["content_type"], letter["truncated"]) == ("application/json", True)
+    assert letter["data"].encode() == text[: 64 * 1024]
+    assert (without_data["data"], without_data["data_missing"]) == ("", stored_data.EXPIRED)
+    for key in (lost_key, *chain.stored_keys):
+        assert key.rpartition("/")[2] not in json.dumps(
+            [page, letter, without_data, [*chain.outcomes.values()]]
+        )
+
+    await chain.deploy("acme")
+    for role in chain.environment.consumers:  # They still have the data in memory.
+        await chain.environment.kill(role)
+        await chain.environment.start(role)
+    for path in paths.values():
+        await eventually_async(partial(chain.request, "POST", f"{path}/replay", json={}), 60)
+
+    assert (await chain.wait_for_outcome("acme", kept, 2))["result"] == chain.expected["acme", kept]
+    failure = await chain.wait_for_outcome("acme", expired, 2)
+    assert (failure["succeeded"], failure["error"]["message"]) == (False, stored_data.EXPIRED)
+
+
+async def test_held_event_keeps_its_data_without_the_stored_copy(chain):
+    await chain.deploy("acme")
+    client = chain.environment.background_client
+    await asyncio.to_thread(client.set_tenant, "acme", suspended=True)
+
+    async def publish_until_held():
+        await chain.publish()
+        return any("/runs/held/" in key for key in chain.environment.s3.objects)
+
+    await eventually_async(publish_until_held, 120)
+    await asyncio.to_thread(client.set_tenant, "acme", suspended=False)
+
+    await chain.require_right_results("acme")
+
+
+async def test_rolling_update_from_a_release_without_stored_data_fails_no_event(chain, tmp_path):
+    environment, release = chain.environment, extract_release(WITHOUT_STORED_DATA, tmp_path / "release")
+    await chain.deploy("acme", **SINGLE_ATTEMPT)
+    replaced = environment.consumers[1]
+    await environment.kill(replaced)
+
+    async def is_delivered_without_the_bucket():
+        refused, event_id = chain.refused_requests, await chain.publish()
+        await eventually_async(lambda: chain.outcomes["acme", event_id] or chain.refused_requests > refused)
+        return bool(chain.outcomes["acme", event_id])
+
+    async with run_program(environment.setup, release, "service.consumer", environment.variables[replaced]):
+        # As in an update, the old replica is there first.
+        await environment.kill(CONSUMER)
+        await environment.start(CONSUMER)
+        chain.failing_methods = {"GET"}
+        for _ in range(8):
+            assert await is_delivered_without_the_bucket()
+    await environment.start(replaced)
+    await eventually_async(is_delivered_without_the_bucket, until=lambda is_copied: not is_copied)
+    chain.failing_methods = set()
+
+    await chain.require_right_results("acme")
