@@ -62,6 +62,7 @@ nav:
       - operations/capacity.md
       - operations/troubleshooting.md
       - operations/event-delivery.md
+      - operations/large-events.md
       - operations.md
       - operations/monitoring.md
       - operations/grafana.md

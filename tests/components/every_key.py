@@ -63,6 +63,7 @@ TABLE = {
     "engine": ("embedded", "automation-api"),
     "environment": ("stg", "local"),
     "eventingDelivery": ("amqp", "triggers"),
+    "eventingStoredData": (None, "false"),
     "eventingSwitch": (False, "false"),
     "functionArchitecture": ("", "arm64"),
     "functionCalls": (True, "false"),

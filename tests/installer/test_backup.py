@@ -111,6 +111,20 @@ def test_interrupted_backup_keeps_the_previous_file(path):
     assert {file.name: file.read_bytes() for file in path.parent.iterdir()} == {path.name: b"previous"}
 
 
+def test_skips_only_the_data_of_events(storage):
+    (s3, buckets), (states, contexts) = storage, ORIGIN.buckets
+    kept = [
+        (states, "event-data/own"),
+        (contexts, "builds/1"),
+        (contexts, "event-data0"),
+        (contexts, "runs/1"),
+    ]
+    for bucket, key in (*kept, (contexts, "event-data/1-a"), (contexts, "event-data/2-b")):
+        s3.put_object(Bucket=bucket, Key=key, Body=b"x")
+
+    assert list(buckets.list_etags()) == kept
+
+
 def test_round_trip_streams_and_keeps_metadata_and_etags(storage, path):
     s3, buckets = storage
     objects = {f"runs/{number}": b"%d" % number for number in range(70)}

@@ -5,6 +5,7 @@ import pickle
 import subprocess
 import sys
 import tarfile
+from urllib.parse import unquote
 
 import pytest
 
@@ -14,6 +15,7 @@ from kn_lambda import (
     DeploymentFailed,
     InvalidRequest,
     InvocationFailed,
+    JsonText,
     NotFound,
     Pending,
     Unavailable,
@@ -59,6 +61,18 @@ def test_request_that_may_have_taken_effect_is_not_retried(plane, call):
         call(plane.client)
 
     assert len(plane.requests) == 2
+
+
+@pytest.mark.parametrize("text", ['{"é": 1.0, 1e3}', '{"é": 1.0, 1e3}'.encode()])
+def test_json_text_is_published_without_being_read(plane, text):
+    plane.answers = [Response(202, {"takers": [NAME]})]
+
+    event = plane.client.publish("block", JsonText(text), tenant=None, source="chain", id='é "100%"')
+
+    (request,) = plane.requests
+    headers = {name.lower(): value for name, value in request.headers.items()}
+    assert (request.body, headers["content-type"]) == ('{"é": 1.0, 1e3}', "application/json")
+    assert (unquote(headers["ce-id"]), "ce-thirdpartyid" in headers) == (event.id, False)
 
 
 @pytest.mark.parametrize(
@@ -117,6 +131,10 @@ def test_invalid_argument_sends_nothing(plane, tmp_path):
         lambda: client.deploy(NAME, tmp_path / "missing.zip"),
         lambda: client.publish("order.paid", tenant=""),
         lambda: client.publish("io.knative.lambda.command.service.delete", tenant="acme"),
+        lambda: client.publish("order.paid", tenant="acme", id="half \ud83d"),
+        lambda: client.publish("order.paid", JsonText({"order": 17}), tenant="acme"),
+        lambda: client.publish("order.paid", JsonText(b""), tenant="acme"),
+        lambda: client.publish("order.paid", {"order": JsonText("17")}, tenant="acme"),
         lambda: client.get_usage(""),
         lambda: client.get_event("acme", ""),
         lambda: client.get_event("acme..test", "order-1"),

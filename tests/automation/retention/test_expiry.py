@@ -44,6 +44,18 @@ async def test_objects_expire_after_seven_days_and_free_the_quota(world):
     assert len(world.parts.storage_quota.read_usage("tp1")) == 1
 
 
+@pytest.mark.parametrize(("context_days", "kept_days"), [(2, 8), (7, 8), (30, 31)])
+async def test_data_of_events_outlives_dead_letters_and_histories(context_days, kept_days, world):
+    world.reconfigure(storage=replace(world.settings.storage, context_days=context_days))
+    world.run("deploy v1")
+    world.parts.objects.put(f"{naming.EVENT_DATA}1", b"", "text/plain")
+
+    await world.wait(kept_days)
+    assert world.files(naming.EVENT_DATA)
+    await world.wait(1)
+    assert not world.files(naming.EVENT_DATA)
+
+
 async def test_external_storage_keeps_everything_without_the_key(world):
     world.reconfigure(storage=replace(world.settings.storage, expiry=False))
     world.run("deploy v1")
