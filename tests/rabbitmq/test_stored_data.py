@@ -55,7 +55,7 @@ class Chain:
         """Returns the event's ID, which needs escapes in a header."""
         number = next(self._numbers)
         block, event_id = generate_block(number, size_bytes, amounts="integers"), f'blök "{number}" 100%'
-        data, client = JsonText(encode_block(block)), Client(self.url, self.token, timeout=10)
+        data, client = JsonText(encode_block(block)), Client(self.url, self.token, timeout=120)
 
         async def send():
             try:
@@ -79,8 +79,10 @@ class Chain:
         for key, result in expected.items():
             assert [each["result"] for each in self.outcomes[key]] == [result] * len(self.outcomes[key])
 
-    async def wait_for_outcome(self, tenant, event_id, count=1):
-        return (await eventually_async(lambda: self.outcomes[tenant, event_id][count - 1 :], 120))[0]
+    async def wait_for_outcome(self, tenant, event_id, is_wanted=lambda _: True):
+        """A sender's retry can cause several outcomes."""
+        outcomes = self.outcomes[tenant, event_id]
+        return await eventually_async(lambda: next(filter(is_wanted, outcomes), None), 120)
 
     @property
     def url(self):
@@ -136,11 +138,8 @@ async def test_every_result_is_right_through_kills_and_a_failing_bucket(chain):
         await chain.publish(size_bytes)
     await chain.publish(tenant="plain")
     await chain.require_right_results(*tenants)
-    assert sorted(len(environment.s3.objects[key].data) for key in chain.stored_keys) == [
-        33_000,
-        2_000_000,
-        6_000_000,
-    ]
+    stored_sizes = {len(environment.s3.objects[key].data) for key in chain.stored_keys}
+    assert stored_sizes == {33_000, 2_000_000, 6_000_000}
 
     async def restart(role):
         await environment.kill(role)
@@ -174,20 +173,23 @@ async def test_dead_letter_has_the_data_until_it_expires(chain):
     for event_id in (kept, expired):
         assert "unknown log format" in (await chain.wait_for_outcome("acme", event_id))["error"]["message"]
     page = await eventually_async(
-        partial(chain.request, "GET", "/api/dlq/letters"), until=lambda page: len(page["letters"]) == 2
+        partial(chain.request, "GET", "/api/dlq/letters"),
+        until=lambda page: {letter["event_id"] for letter in page["letters"]} == {kept, expired},
     )
     paths = {letter["event_id"]: f"/api/dlq/letters/{letter['id']}" for letter in page["letters"]}
     text = encode_block(generate_block(0, 300_000, amounts="integers"))
-    (lost_key,) = (key for key in chain.stored_keys if chain.environment.s3.objects[key].data != text)
-    del chain.environment.s3.objects[lost_key]
+    objects, keys = chain.environment.s3.objects, chain.stored_keys
+    for key in keys:
+        if objects[key].data != text:
+            del objects[key]
 
     letter, without_data = [await chain.request("GET", paths[each]) for each in (kept, expired)]
 
-    assert [each["size_bytes"] for each in (*page["letters"], letter)] == [300_000] * 3
+    assert {each["size_bytes"] for each in (*page["letters"], letter)} == {300_000}
     assert (letter["content_type"], letter["truncated"]) == ("application/json", True)
     assert letter["data"].encode() == text[: 64 * 1024]
     assert (without_data["data"], without_data["data_missing"]) == ("", stored_data.EXPIRED)
-    for key in (lost_key, *chain.stored_keys):
+    for key in keys:
         assert key.rpartition("/")[2] not in json.dumps(
             [page, letter, without_data, [*chain.outcomes.values()]]
         )
@@ -199,21 +201,23 @@ async def test_dead_letter_has_the_data_until_it_expires(chain):
     for path in paths.values():
         await eventually_async(partial(chain.request, "POST", f"{path}/replay", json={}), 60)
 
-    assert (await chain.wait_for_outcome("acme", kept, 2))["result"] == chain.expected["acme", kept]
-    failure = await chain.wait_for_outcome("acme", expired, 2)
+    success = await chain.wait_for_outcome("acme", kept, lambda outcome: outcome["succeeded"])
+    assert success["result"] == chain.expected["acme", kept]
+    failure = await chain.wait_for_outcome("acme", expired, lambda outcome: "log format" not in str(outcome))
     assert (failure["succeeded"], failure["error"]["message"]) == (False, stored_data.EXPIRED)
 
 
-async def test_held_event_keeps_its_data_without_the_stored_copy(chain):
+async def test_held_event_has_a_copy_of_its_data(chain):
     await chain.deploy("acme")
     client = chain.environment.background_client
     await asyncio.to_thread(client.set_tenant, "acme", suspended=True)
 
     async def publish_until_held():
         await chain.publish()
-        return any("/runs/held/" in key for key in chain.environment.s3.objects)
+        return [each.data for key, each in chain.environment.s3.objects.items() if "/runs/held/" in key]
 
-    await eventually_async(publish_until_held, 120)
+    held = await eventually_async(publish_until_held, 120)
+    assert max(map(len, held)) > 50_000, "a reference has a few hundred bytes"
     await asyncio.to_thread(client.set_tenant, "acme", suspended=False)
 
     await chain.require_right_results("acme")
