@@ -1,8 +1,13 @@
-"""Tests that `make test-changed` selects the tests that a change can break, nearest first."""
+"""Tests that `make test-changed` selects the tests that a change can break, nearest first, and runs them."""
+
+import os
+import subprocess
+import sys
 
 import pytest
 
-from tests.support.changed import affected_tests
+from tests.support.changed import AGREEMENT_TESTS, MAX_FILES, affected_tests, select_tests
+from tests.support.git_files import ROOT, is_test_file
 
 
 def test_direct_tests_come_before_indirect_tests():
@@ -48,3 +53,97 @@ def test_engine_tests_run_for_engine_and_dependencies():
 )
 def test_changed_files_that_are_read_started_or_shared_reach_their_tests(change, test):
     assert test in affected_tests([change])
+
+
+def test_agreement_tests_exist():
+    assert all(map(is_test_file, AGREEMENT_TESTS))
+
+
+def test_generated_pages_come_before_the_nearest_tests():
+    affected = affected_tests(["components/settings/functions.py"])
+
+    selected = select_tests(affected)
+
+    assert "tests/docs/test_generated_pages.py" not in affected[:10]
+    assert selected[:2] == ["tests/docs/test_generated_pages.py", "tests/docs/test_settings_page.py"]
+    assert affected[0] in selected
+    assert len(selected) == MAX_FILES
+
+
+def test_unaffected_agreement_tests_are_not_selected():
+    assert select_tests(affected_tests(["tests/support/test_waiting.py"])) == [
+        "tests/support/test_waiting.py"
+    ]
+
+
+SETUP = """
+import time, types
+from tests.support import changed
+
+changed.MAX_FILES = 2
+changed.list_changes = lambda since: ["change.py"]
+changed.affected_tests = lambda changes: {files}
+clock = types.SimpleNamespace(now=0)
+changed.time = types.SimpleNamespace(monotonic=lambda: clock.now)
+"""
+PASSES = "def test_it(): pass"
+SKIPS = "import pytest\ndef test_it(): pytest.skip('no tool')"
+SLOW_IMPORT = "from selection import clock\nclock.now += 61\ndef test_it(): pass"
+SLOW_TEST = "from selection import clock\ndef test_it(): clock.now += 61"
+
+
+@pytest.fixture
+def run_changed(tmp_path):
+    """Run the plugin as if a change affected test files with these texts. Return its status and output."""
+
+    def run(texts, *options):
+        files = [f"test_{number}.py" for number in range(len(texts))]
+        for file, text in zip(files, texts, strict=True):
+            (tmp_path / file).write_text(text)
+        (tmp_path / "test_unaffected.py").write_text(PASSES)
+        (tmp_path / "selection.py").write_text(SETUP.format(files=files))
+        plugins = ["-p", "xdist", "-p", "tests.support.changed", "-p", "selection"]
+        variables = os.environ | {"PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+        command = [sys.executable, "-m", "pytest", "-q", *plugins, *options]
+        done = subprocess.run(command, cwd=tmp_path, env=variables, capture_output=True, text=True)
+        return done.returncode, done.stdout + done.stderr
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("texts", "options"),
+    [
+        pytest.param([SKIPS], [], id="skipped"),
+        pytest.param([SKIPS], ["-n1"], id="skipped in a worker"),
+        pytest.param([PASSES], ["-n1", "-k", "other"], id="deselected in a worker"),
+    ],
+)
+def test_run_fails_if_no_test_ran(run_changed, texts, options):
+    status, output = run_changed(texts, *options)
+
+    assert status == pytest.ExitCode.NO_TESTS_COLLECTED, output
+    assert "none of the selected tests ran" in output
+
+
+def test_run_passes_if_only_one_worker_ran_a_test(run_changed):
+    status, output = run_changed([SKIPS, PASSES], "-n2", "--dist=loadfile")
+
+    assert status == 0, output
+    assert "1 passed, 1 skipped" in output
+
+
+def test_minute_starts_after_the_imports_and_left_out_files_are_counted(run_changed):
+    status, output = run_changed([SLOW_TEST, SLOW_IMPORT, PASSES])
+
+    assert status == 0, output
+    assert "1 passed, 1 skipped" in output
+    assert "Affected test files: 3. Selected: 2. Ran: 1. Left out: 2." in output
+
+
+def test_change_that_affects_no_test_runs_none(run_changed):
+    status, output = run_changed([])
+
+    assert status == pytest.ExitCode.USAGE_ERROR
+    assert "affect no test" in output
+    assert "passed" not in output
