@@ -4,13 +4,14 @@ import fcntl
 import gc
 import os
 import signal
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
 from hypothesis import HealthCheck, settings
 
+from components import service_sources
 from kn_lambda import redaction
 from tests.infrastructure.kubeconfig import NO_CLUSTER, find_kubeconfig
 from tests.support import external_data
@@ -114,6 +115,22 @@ def no_waiting_for_the_disk() -> Iterator[None]:
     """
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(os, "fsync", lambda descriptor: None)
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def pack_equal_sources_once() -> Iterator[None]:
+    """Reuse the archive of the platform's sources. Compressing it is half the cost of declaring a stack."""
+    pack_sources, archives = service_sources.pack_sources, {}
+
+    def pack_once(sources: Mapping[str, bytes]) -> bytes:
+        digest = service_sources.hash_sources(sources)
+        if digest not in archives:
+            archives[digest] = pack_sources(sources)
+        return archives[digest]
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(service_sources, "pack_sources", pack_once)
         yield
 
 
