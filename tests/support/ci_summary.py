@@ -27,7 +27,7 @@ class Results:
     def add_report(self, path: Path, *, may_skip_all: bool = False) -> None:
         """Count the tests of one report."""
         try:
-            cases = ET.parse(path).getroot().iter("testcase")
+            cases = ET.parse(path).getroot().iterfind(".//testcase[@name]")  # an interrupted test has none
         except (OSError, ET.ParseError) as error:
             self.failed.append(f"{path.stem} wrote no complete report: {error}")
             return

@@ -102,6 +102,13 @@ TEARDOWN_FAILED = '<testcase classname="a" name="one"><error/></testcase>'
             "1 passed, 1 failed, 1 skipped",
             id="extra test",
         ),
+        pytest.param(
+            f"<s>{PASSED}<testcase/></s>",
+            ["--collected=2"],
+            1,
+            "1 passed, 1 failed, 0 skipped",
+            id="interrupted test",
+        ),
         pytest.param(None, [], 1, "0 passed, 1 failed, 0 skipped", id="missing report"),
         pytest.param(
             f"<s>{PASSED}</s>", ["--failed-step=lint"], 1, "1 passed, 1 failed, 0 skipped", id="step"
