@@ -24,6 +24,20 @@ jobs:
       - uses: ./.github/actions/setup
       - run: .github/as-root .ci/run
 
+  changed:
+    if: github.event_name == 'pull_request'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120 # a change to every folder runs almost all extended tests
+    env:
+      BASE: ${{ github.event.pull_request.base.sha }}
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          fetch-depth: 0 # compatibility tests read earlier releases
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - run: .github/as-root .ci/run changed --since="$BASE"
+
   macos:
     runs-on: macos-15
     timeout-minutes: 30

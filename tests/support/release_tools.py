@@ -30,13 +30,14 @@ def _build_pulumi() -> None:
     pulumi_cli.build(pulumi_cli.DEFAULT_FOLDER.expanduser(), plugin=True)
 
 
+STEPS_BY_EXTENDED_TEST: dict[str, Callable[[], object]] = {
+    "tests/automation/retention/test_volume.py": mirrors.build_storage,
+    "tests/cluster/test_flux_receivers.py": flux.build_notification_controller,
+    "tests/cluster/test_function_roles_on_a_real_api_server.py": build_webhook,
+}
+
 STEPS_BY_RUN: dict[str, tuple[Callable[[], object], ...]] = {
-    Tier.EXTENDED: (
-        _prepare_api_server,
-        build_webhook,
-        flux.build_notification_controller,
-        mirrors.build_storage,
-    ),
+    Tier.EXTENDED: (_prepare_api_server, *STEPS_BY_EXTENDED_TEST.values()),
     Tier.PULUMI: (_prepare_api_server, _build_pulumi),
     Tier.NODE: (_prepare_node, _build_pulumi),
     Tier.KNATIVE: (_prepare_node, mirrors.build_programs, mirrors.build_storage),
@@ -48,11 +49,15 @@ STEPS_BY_RUN: dict[str, tuple[Callable[[], object], ...]] = {
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.support.release_tools", description=__doc__)
     parser.add_argument("run", nargs="?", choices=[*map(str, STEPS_BY_RUN)], help="default: all runs")
-    selected = parser.parse_args().run
+    parser.add_argument("--tests", nargs="+", metavar="FILE", help="compile only for these extended tests")
+    options = parser.parse_args()
+    if options.tests:
+        steps = [step for file, step in STEPS_BY_EXTENDED_TEST.items() if file in options.tests]
+    else:
+        steps = [step for run, steps in STEPS_BY_RUN.items() if options.run in (None, run) for step in steps]
     try:
-        for run in [selected] if selected else STEPS_BY_RUN:
-            for step in STEPS_BY_RUN[run]:
-                step()
+        for step in steps:
+            step()
     except (SetupError, PermissionError) as error:
         sys.exit(f"error: {error}")
     except KeyboardInterrupt:

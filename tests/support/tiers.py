@@ -1,7 +1,8 @@
 """A pytest plugin that puts every test into exactly one tier, and selects tiers with `--tier`.
 
 A tier says when a test runs: see docs/contributing/tests.md. It follows only from the test's path and
-markers, so it is the same on every machine.
+markers, so it is the same on every machine. `--only-files` saves a run from importing files that have none
+of its tests.
 """
 
 import enum
@@ -112,6 +113,9 @@ _EXPENSIVE_MARKERS = frozenset({"browser", "cluster", "long", "rabbitmq"})
 _MACHINE_MARKERS = frozenset({"downloads", "real_time", "skipif"})
 """The result of such a test depends on the machine's network, speed or programs."""
 
+_LISTED_PATHS = pytest.StashKey[set[Path]]()
+"""The files of `--only-files`, and the folders that lead to them."""
+
 
 def assign_tier(item: pytest.Item) -> Tier:
     """Return a test's tier. A new test is in the gate, unless one of the rules moves it."""
@@ -142,10 +146,19 @@ def _runs_another_language(item: pytest.Item) -> bool:
 def pytest_addoption(parser: pytest.Parser) -> None:
     names = [tier.value for tier in Tier]
     parser.addoption("--tier", action="append", choices=names, help="run only this tier; can be repeated")
+    parser.addoption("--only-files", type=Path, help="import only the test files that this file lists")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if config.option.only_files:
+        files = [ROOT / name for name in config.option.only_files.read_text().splitlines()]
+        config.stash[_LISTED_PATHS] = {path for file in files for path in (file, *file.parents)}
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Import only the files of the quick tier. Each worker would otherwise import all of them."""
+    """Import only the listed files, or those of the quick tier."""
+    if _LISTED_PATHS in config.stash:
+        return None if collection_path in config.stash[_LISTED_PATHS] else True
     if config.option.tier != [Tier.QUICK]:
         return None
     name = f"{collection_path.relative_to(ROOT)}/"
