@@ -145,6 +145,20 @@ def test_gate_fails_for_a_failed_part_an_unreported_test_and_an_orphan(repositor
     assert "tests/new/test_orphan.py belong to no folder" in repository.output
 
 
+def test_release_check_runs_every_extended_test_and_lints_for_macos(repository):
+    repository.write_test("engine/tests/test_extended.py", ["long"])
+    repository.write_test("tests/rabbitmq/test_extended.py", ["rabbitmq"])
+    repository.write_test("tests/browser/test_extended.py", ["browser"])
+    repository.write("tests/support/extended_tests.toml", '"doctor/" = ["tests/", "engine/tests/"]')
+
+    assert repository.run("extended") == (0, "6 passed, 0 failed, 0 skipped"), repository.output
+    assert {"lint-macos", "lint-versions", "demo"} <= repository.count_lines("targets.log").keys()
+
+
+def test_named_target_runs_its_tests_of_all_tiers(repository):
+    assert repository.run("test-long") == (0, "2 passed, 0 failed, 0 skipped"), repository.output
+
+
 def test_change_runs_only_the_extended_tests_of_its_folder(repository):
     repository.git("switch", "--create", "feature")
     repository.write("doctor/checks.py", "changed")
