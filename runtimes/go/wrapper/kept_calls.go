@@ -20,10 +20,12 @@ const (
 	// regularBurst and outlierBurst are token bucket sizes. Each bucket gains one token per refillAfter.
 	regularBurst, outlierBurst = 100, 20
 	refillAfter                = 10 * time.Second
-	// bytesPerToken makes a larger invocation cost several tokens.
+	// bytesPerToken makes a larger record cost several tokens.
 	bytesPerToken = 4096
 	// maxRecordedBytes is the size limit for a recorded event or response.
 	maxRecordedBytes = 32 << 10
+	// largeEventBytes is the most that a larger event and its response count for.
+	largeEventBytes  = 3 * bytesPerToken
 	recordBuildDelay = 100 * time.Millisecond
 	maxShapes        = 1000
 	// shapeSamplingInterval is the N for which every Nth invocation is checked for a new shape.
@@ -113,7 +115,7 @@ func (k *invocationRecorder) add(request *request, c *invocation, out outcome) {
 	if k == nil {
 		return
 	}
-	size := min(len(request.body), maxRecordedBytes) + min(len(out.result), maxRecordedBytes) + k.end(c)
+	size := countBytes(len(request.body), len(out.result)) + k.end(c)
 	k.lock.Lock()
 	defer k.lock.Unlock()
 	if since := time.Since(k.refilledAt); since > refillAfter {
@@ -133,6 +135,17 @@ func (k *invocationRecorder) add(request *request, c *invocation, out outcome) {
 	if k.waiting = append(k.waiting, pendingRecord{time.Now(), outlier, request, c, out}); len(k.waiting) == 1 {
 		time.AfterFunc(recordBuildDelay, k.flush)
 	}
+}
+
+// countBytes returns what an event and its response of these sizes count for in the budget.
+func countBytes(event, response int) int {
+	if response > maxRecordedBytes {
+		response = 0
+	}
+	if event > maxRecordedBytes {
+		return min(response, largeEventBytes)
+	}
+	return event + response
 }
 
 // isOutlier reports whether an invocation failed, took twice as long as others, or has data or a result of a new shape.

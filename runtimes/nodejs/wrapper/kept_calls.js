@@ -8,8 +8,9 @@ const { milliseconds } = require('./replies');
 const REGULAR_BURST = 100; // token bucket size
 const OUTLIER_BURST = 20;
 const REFILL_MS = 10_000; // each bucket gains one token per interval
-const BYTES_PER_TOKEN = 4096; // a larger invocation costs several tokens
+const BYTES_PER_TOKEN = 4096; // a larger record costs several tokens
 const MAX_BYTES = 32 * 1024; // per event or response
+const LARGE_EVENT_BYTES = 3 * BYTES_PER_TOKEN; // the most that a larger event and its response count for
 const BUILD_DELAY_MS = 100;
 const MAX_SHAPES = 1000;
 const SHAPE_SAMPLING_INTERVAL = 16; // every Nth invocation is checked for a new shape
@@ -45,7 +46,8 @@ class InvocationRecorder {
     if (performance.now() - this.#refilledAt > REFILL_MS) this.#refill();
     const odd = this.#budgets[0] < 1;
     if (odd && (this.#budgets[1] < 1 || !this.#isOutlier(data, outcome))) return;
-    let size = Math.min(request.body.length, MAX_BYTES) + Math.min(outcome.result?.length ?? 0, MAX_BYTES);
+    let size = outcome.result?.length <= MAX_BYTES ? outcome.result.length : 0;
+    size = request.body.length <= MAX_BYTES ? size + request.body.length : Math.min(size, LARGE_EVENT_BYTES);
     for (const { sent, received } of context.requests ?? []) size += sent.length + received.length;
     this.#budgets[Number(odd)] -= 1 + Math.floor(size / BYTES_PER_TOKEN);
     this.#waiting.push({ at: Date.now(), odd, request, context, outcome });

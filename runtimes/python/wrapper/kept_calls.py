@@ -24,9 +24,11 @@ NORMAL_BUDGET, OUTLIER_BUDGET = 100.0, 20.0
 REFILL_SECONDS = 10.0
 """Each budget gains one token in this time."""
 BYTES_PER_TOKEN = 4096
-"""A larger invocation costs several tokens, which bounds the daily volume."""
+"""A larger record costs several tokens, which bounds the daily volume. What it omits costs nothing."""
 MAX_BYTES = 32 * 1024
 """Maximum size of a recorded event or response."""
+LARGE_EVENT_BYTES = 3 * BYTES_PER_TOKEN
+"""The most that a larger event and its response count for, so that a replay test gets 25 of a burst."""
 BUILD_DELAY_SECONDS = 0.1
 """Records are built after the response, but in time for the batch that reports their invocation."""
 MAX_SHAPES = 1000
@@ -79,7 +81,8 @@ class InvocationRecorder:
         is_outlier = self._budgets[0] < 1
         if is_outlier and (self._budgets[1] < 1 or not self._is_outlier(data, outcome)):
             return
-        size = min(len(request.body), MAX_BYTES) + min(len(outcome.result or ""), MAX_BYTES)
+        size = len(outcome.result or "") if len(outcome.result or "") <= MAX_BYTES else 0
+        size = size + len(request.body) if len(request.body) <= MAX_BYTES else min(size, LARGE_EVENT_BYTES)
         size += sum(len(outbound.sent) + len(outbound.received) for outbound in context.requests)
         self._budgets[is_outlier] -= 1 + size // BYTES_PER_TOKEN
         self._pending.append((time.time(), is_outlier, request, context, outcome))
