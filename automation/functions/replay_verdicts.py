@@ -54,19 +54,20 @@ class Verdict:
     slower: str = ""
     """How much slower the worst invocation is. Empty if none is slower."""
     unjudged: str = ""
-    """Why this function cannot be replay-tested."""
+    """Why this function cannot be replay-tested. With `groups`, why some events were not replayed."""
     failure: str = ""
     """Why the new code or the test itself failed before any invocation."""
 
     @property
     def regressions(self) -> float:
-        """Number of invocations that differ or fail. Infinite if the test itself failed."""
-        return math.inf if self.failure else self._count(DIFFERS) + self._count(FAILS)
+        """Number of invocations that differ or fail. Infinite if the test failed or is inconclusive."""
+        is_conclusive = self.groups and not self._count(UNJUDGED)
+        return self._count(DIFFERS) + self._count(FAILS) if is_conclusive else math.inf
 
     @property
     def is_clean(self) -> bool:
         """Whether all invocations were conclusive and none regressed."""
-        return bool(self.groups) and not (self.regressions or self._count(UNJUDGED) or self.slower)
+        return not (self.regressions or self.slower)
 
     @property
     def text(self) -> str:
@@ -80,7 +81,8 @@ class Verdict:
             if total > 1
             else f"the last invocation {results.removeprefix('1 ')}"
         )
-        return sentence + (f"; it is slower: {self.slower}" if self.slower else "")
+        remarks = (self.slower and f"it is slower: {self.slower}", self.unjudged)
+        return "; ".join([sentence, *filter(None, remarks)])
 
     def as_json(self) -> VerdictJson:
         """Return the verdict as JSON for the REST API."""

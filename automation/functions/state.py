@@ -433,7 +433,7 @@ class ReplayTest:
 
     @property
     def passes(self) -> bool:
-        """Whether it is rolled out without approval. Gates let an inconclusive test pass."""
+        """Whether it is rolled out without approval. An inconclusive test never passes."""
         verdict, limit = self.verdict, self.differing_calls
         if verdict is None or (self.is_asked and not verdict.is_clean):
             return False

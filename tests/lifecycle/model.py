@@ -434,8 +434,8 @@ class Function:
         return is_release and change.spec.settings != self.newest.spec.settings
 
     def _conclude_test(self, change, verdict):
-        """replay-tests.md: a change that cannot be tested passes a gate, but not `--try`."""
-        if verdict == "same" or (verdict == "unjudged" and not change.needs_test):
+        """replay-tests.md: a change that cannot be tested passes neither a gate nor `--try`."""
+        if verdict == "same":
             self._roll_out(change)
         else:
             self.blocked = change

@@ -84,9 +84,9 @@ async def world(tmp_path):
         ("same", 2, 2),
         ("one differs", 1, 2),
         ("two are harmed", 1, 1),
-        ("one is not judged", 1, 2),
+        ("one is not judged", 1, 1),
         ("slower", 1, 2),
-        ("no calls", 1, 2),
+        ("no calls", 1, 1),
         ("does not start", 1, 1),
     ],
 )
@@ -165,7 +165,7 @@ async def test_promotion_requires_test_id_and_keeps_author(world):
     assert description["rollout"]["percent"] == 10
 
 
-@cases("two are harmed", "does not start", None)
+@cases("two are harmed", "one is not judged", "no calls", "does not start", None)
 async def test_gated_promotion_waits_for_approval(verdict, world):
     await world.begin(GATE)
     await world.change()

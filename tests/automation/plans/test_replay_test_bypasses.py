@@ -6,6 +6,7 @@ import json
 import pytest
 
 from automation.events.configuration import Configuration, Durable
+from automation.events.model import FunctionPromote
 from automation.events.parser import parse
 from automation.functions.inputs import ReplayTestEnded
 from automation.functions.replay_verdicts import Verdict, group_findings
@@ -136,6 +137,18 @@ def changed(**settings):
     return {"image": OTHER_IMAGE, "configuration": dataclasses.replace(RECORDED, **settings)}
 
 
+def approve_promotion(world):
+    event = FunctionPromote(
+        meta=world.meta("function.promote"),
+        function=world.function,
+        replay_test=world.recorded.replay_test.id,
+    )
+    pending = world.do(event)
+    assert (pending.status, world.describe()["revision"]) == ("parked", 1)
+    approval = dataclasses.replace(event.meta, plan_id=pending.fields["plan_id"])
+    world.do(dataclasses.replace(event, meta=approval))
+
+
 @pytest.fixture
 def gated(world):
     world.specify(image=IMAGE, configuration=RECORDED)
@@ -180,6 +193,8 @@ def test_making_function_untestable_needs_approval(fields, reason, gated):
         reply = gated.complete(reply)
     if reply.status == "held":
         end_test(gated, PASSES)
+    if gated.recorded.replay_test and gated.recorded.replay_test.is_open:  # It is inconclusive.
+        approve_promotion(gated)
     assert gated.describe()["revision"] == 2
 
 
@@ -191,11 +206,13 @@ def test_rollback_to_untestable_revision_needs_approval(world):
     assert world.do(world.rollback()).status == "parked"
 
 
-def test_already_untestable_function_passes_gate(world):
+def test_change_of_untestable_function_needs_approval(world):
     world.specify(image=IMAGE, configuration=Configuration(http=True))
     world.ready()
     world.reconfigure(gates=GATE)
-    assert world.specify(image=OTHER_IMAGE, specified_fields=frozenset()).status == "service_created"
+    assert world.specify(image=OTHER_IMAGE, specified_fields=frozenset()).status == "held"
+    approve_promotion(world)
+    assert world.describe()["revision"] == 2
 
 
 def test_removing_a_mask_needs_no_approval(gated):
