@@ -132,6 +132,7 @@ def create_replay_test_watcher(
         settings=deps.settings,
         jobs=deps.jobs,
         invocation_history=deps.invocation_history,
+        objects=deps.objects,
         clock=deps.clock,
         get_state=deps.state,
         must_stop=deps.tenants.must_stop,

@@ -57,6 +57,12 @@ class JobCluster(Protocol):
     def ensure_config_map(self, config_map: Json) -> None:
         """Create a ConfigMap unless one with this name exists."""
 
+    def read_config_map(self, name: str) -> Json | None:
+        """Return a ConfigMap, or None if it does not exist."""
+
+    def send_to_loader(self, pod: Json, bodies: Iterable[bytes]) -> str:
+        """Send event data to a replay test's pod. Return why the connection failed, or an empty string."""
+
     def report(self, pod: str) -> Json | None:
         """Return a replay test's report, or None if its pod has none."""
 

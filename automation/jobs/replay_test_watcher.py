@@ -9,28 +9,30 @@ import datetime
 import gzip
 import json
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
 from automation.errors import PlatformError
+from automation.events import stored_data
 from automation.events.model import FunctionId
 from automation.functions import job_status, pod_status
 from automation.functions.error_texts import NOT_RUN_PREFIX
 from automation.functions.inputs import ReplayTestEnded
-from automation.functions.program import history_settings_of, replay_test_job_name
+from automation.functions.program import history_settings_of, replay_test_job, replay_test_job_name
 from automation.functions.replay_verdicts import Verdict, group_findings, summarize_failure
 from automation.functions.state import FunctionState
 from automation.invocations.job_queue import JobCluster
 from automation.periodic.periodic_tasks import Isolated
+from automation.ports import ObjectStore
 from automation.runs.invocation_history import InvocationHistory
-from automation.runs.invocation_records import InvocationRecord, select_samples
+from automation.runs.invocation_records import InvocationRecord
+from automation.runs.replay_selection import describe_omission, find_stored_key
 from automation.runs.run_texts import subject_of
 from automation.runs.stack_frames import user_frames
 from automation.settings import AutomationSettings
 from components.manifests import replay_test as manifests
-from components.manifests.replay_test import CALLER, GUARD, NEW, OLD
-from components.settings.approval_rules import REPLAY_TEST_INVOCATIONS
+from components.manifests.replay_test import CALLER, GUARD, LOADER, NEW, OLD
 from monitor.trial.comparison import FAILS
 
 REPLAY_TEST_POLL_SECONDS: Final = 30.0
@@ -46,6 +48,10 @@ _LOG: Final = logging.getLogger(__name__)
 Json = Mapping[str, Any]
 
 
+class _DataGone(Exception):
+    """Stored data was deleted after a replay test had selected it."""
+
+
 class ReplayTestWatcher:
     """Starts and evaluates replay tests. Not thread-safe."""
 
@@ -55,6 +61,7 @@ class ReplayTestWatcher:
         settings: AutomationSettings,
         jobs: JobCluster,
         invocation_history: InvocationHistory,
+        objects: ObjectStore,
         clock: Callable[[], datetime.datetime],
         get_state: Callable[[FunctionId], FunctionState],
         must_stop: Callable[[FunctionId], bool],
@@ -62,6 +69,7 @@ class ReplayTestWatcher:
     ) -> None:
         self._settings = settings
         self._invocation_history = invocation_history
+        self._objects = objects
         self._clock = clock
         self._cluster = jobs
         self._get_state = get_state
@@ -120,18 +128,20 @@ class ReplayTestWatcher:
 
     def _start_job(self, job: Json, state: FunctionState) -> Verdict | None:
         """Start a Job with its invocations. Return a verdict if there are none."""
-        replayable = self._invocation_history.list_replayable(state.function)
+        replayable, omission = self._invocation_history.select_replayable(state.function)
         if not replayable:
             is_off = history_settings_of(state.deployment, self._settings).off
             return Verdict(
                 unjudged="invocation history is disabled"
                 if is_off
-                else "no recorded invocation includes its event"
+                else omission or "no recorded invocation includes its event"
             )
-        requests = [
-            replay_request(invocation, state.function)
-            for invocation in reversed(select_samples(replayable, REPLAY_TEST_INVOCATIONS))
-        ]
+        if LOADER not in (each["name"] for each in job["spec"]["template"]["spec"]["initContainers"]):
+            # In a rolling update, a replica of the previous release has queued it.
+            self._cluster.delete(job["metadata"]["name"])
+            self._cluster.create(replay_test_job(state, self._settings))
+            return None
+        requests = [replay_request(invocation, state.function) for invocation in reversed(replayable)]
         while (
             len(compressed := gzip.compress(json.dumps(requests).encode(), mtime=0)) > _MAX_CONFIG_MAP_BYTES
         ):
@@ -144,9 +154,11 @@ class ReplayTestWatcher:
         """Return the verdict of a started Job, or None if it has no result yet."""
         name = job["metadata"]["name"]
         pod = self._cluster.pod(name) or {}
-        guard, old, new, caller = (
-            pod_status.status_of_container(pod, container) for container in (GUARD, OLD, NEW, CALLER)
+        guard, loader, old, new, caller = (
+            pod_status.status_of_container(pod, container) for container in (GUARD, LOADER, OLD, NEW, CALLER)
         )
+        if running := loader.get("state", {}).get("running"):
+            return self._send_stored_data(name, pod, running.get("startedAt"))
         if reason := pod_status.start_failure(old):
             return Verdict(
                 unjudged=f"the current code does not start without network access and Secrets: {reason}"
@@ -157,7 +169,7 @@ class ReplayTestWatcher:
             return self._process_report(self._cluster.report(pod["metadata"]["name"]), state)
         failed = [
             termination
-            for termination in map(pod_status.last_termination, (guard, caller))
+            for termination in map(pod_status.last_termination, (guard, loader, caller))
             if termination.get("exitCode")
         ]
         reason = next(
@@ -176,6 +188,24 @@ class ReplayTestWatcher:
         if not reason and job_status.job_end(job):
             reason = f"it did not finish within {manifests.DEADLINE_SECONDS // 60} minutes"
         return Verdict(failure=summarize_failure(f"{NOT_RUN_PREFIX}{reason}")) if reason else None
+
+    def _send_stored_data(self, job_name: str, pod: Json, waits_since: str | None) -> Verdict | None:
+        """Send the data that a pod's invocations lack. Return a verdict if that has failed for good."""
+        config_map = self._cluster.read_config_map(job_name)
+        requests = json.loads(gzip.decompress(manifests.read_calls(dict(config_map)))) if config_map else ()
+        keys = [request["stored"] for request in requests if "stored" in request]
+        try:
+            problem = self._cluster.send_to_loader(pod, self._read_stored_data(keys)) if keys else ""
+        except _DataGone:
+            return Verdict(failure=f"{NOT_RUN_PREFIX}the data of an event was deleted while it started")
+        is_failed = problem and self._is_overdue(waits_since)
+        return Verdict(failure=f"{NOT_RUN_PREFIX}{problem}") if is_failed else None
+
+    def _read_stored_data(self, keys: Sequence[str]) -> Iterator[bytes]:
+        for key in keys:
+            if (data := self._objects.get(stored_data.FOLDER + key)) is None:
+                raise _DataGone
+            yield data
 
     def _process_report(self, report: Json | None, state: FunctionState) -> Verdict:
         """Store the report of `monitor.trial.caller` and return its verdict."""
@@ -196,6 +226,7 @@ class ReplayTestWatcher:
         return Verdict(
             groups=group_findings((result["kind"], result["what"]) for result in results),
             slower=report["slower"],
+            unjudged=describe_omission(self._invocation_history.list_invocations(state.function)),
         )
 
     def _is_overdue(self, since: str | None) -> bool:
@@ -212,7 +243,7 @@ def replay_request(invocation: InvocationRecord, function: FunctionId) -> dict[s
     run = invocation.run(function, with_data=True).as_json()
     headers, body = (
         {name: str(text) for name, text in invocation.sample["headers"].items()},
-        invocation.sample["body"],
+        invocation.sample.get("body", ""),
     )
     if "ce-invocation" in headers:
         headers["ce-invocation"] = quote(
@@ -225,6 +256,7 @@ def replay_request(invocation: InvocationRecord, function: FunctionId) -> dict[s
         "headers": headers,
         "body": _without_deadline(body) if isinstance(body, str) else body,
         "requests": invocation.sample.get("requests", []),
+        **({"stored": key} if (key := find_stored_key(invocation)) else {}),
     }
 
 

@@ -188,8 +188,10 @@ def check_upgrade_evidence(event: FunctionEvent, state: FunctionState, deps: Dep
         return [] if deps.call_counts else [note]
     if reason := replay_tests.replay_test_unsupported_reason(state.function, state.deployment):
         raise upgrades.rejection(ReplayTestUnavailable, event, reason)
-    if not deps.invocation_history.list_replayable(state.function):
-        raise upgrades.rejection(ReplayTestUnavailable, event, "it has no recorded invocations to replay")
+    invocations, omission = deps.invocation_history.select_replayable(state.function)
+    if not invocations:
+        reason = omission or "it has no recorded invocations to replay"
+        raise upgrades.rejection(ReplayTestUnavailable, event, reason)
     return []
 
 

@@ -31,6 +31,7 @@ from automation.functions.replay_verdicts import summarize
 from automation.functions.state import FunctionState
 from automation.logs.sources import PodLogs
 from automation.ports import ObjectStore
+from automation.runs import replay_selection
 from automation.runs.invocation_records import (
     InvocationRecord,
     dumps,
@@ -129,9 +130,9 @@ class InvocationHistory:
         newest = [item for item in self._merge(state, chain(*parts)) if item.at > cut_at]
         return self.list_invocations(function) if cut_at and len(newest) < at_least else newest
 
-    def list_replayable(self, function: FunctionId) -> list[InvocationRecord]:
-        """Return the invocations that include their event, newest first."""
-        return [each for each in self.list_invocations(function) if "body" in (each.sample or ())]
+    def select_replayable(self, function: FunctionId) -> replay_selection.Selection:
+        """Return the invocations that a replay test would use."""
+        return replay_selection.select_replayable(self.list_invocations(function), self._objects)
 
     def summarize_cold_starts(self, function: FunctionId) -> ColdStartsJson:
         """Summarize the starts of a function's invocations."""

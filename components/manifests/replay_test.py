@@ -1,12 +1,13 @@
 """The Job of a replay test: new and current code process recorded invocations in isolation.
 
 The pod runs the current code twice, to distinguish nondeterministic parts of a response from real changes. No
-network policy allows traffic for its label, it has no Secrets, and it writes only to its own empty volumes.
-Network policies do not apply to a new pod immediately, so `guard` delays the functions until they do.
+network policy lets it open a connection, it has no Secrets, and it writes only to its own empty volumes.
+Network policies do not apply to a new pod immediately, so `guard` delays the functions until they do. Then
+`loader` receives the data of large events from the control plane.
 """
 
 import base64
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from components.manifests import invocation_history, invocation_records
@@ -14,6 +15,7 @@ from components.manifests.containers import (
     NO_API_ACCESS,
     Compute,
     compute_resources,
+    from_field,
     resources,
     restricted,
     variables,
@@ -27,16 +29,22 @@ from components.manifests.function import (
     select_account_without_role,
 )
 from components.manifests.metadata import Manifest, function_labels, manifest_of, object_meta
+from components.manifests.network_policies import REPLAY_TEST_LOADER
 from components.manifests.placement import ANYWHERE, Placement
 
 COMPONENT: Final = "trial"
 GUARD: Final = "guard"
+LOADER: Final = "loader"
 CALLER: Final = "caller"
 OLD, AGAIN, NEW = "old", "again", "new"
 """Containers of the functions."""
 DEADLINE_SECONDS: Final = 900
+MAX_STORED_EVENTS: Final = 32
+"""The number of events whose data comes from the bucket. Each takes up to 11 MiB of the node's disk."""
 
 _MONITOR_COMPUTE: Final = Compute(cpu_requests=50, memory_requests=64, cpu_limits=500, memory_limits=256)
+_CALLER_COMPUTE: Final = replace(_MONITOR_COMPUTE, memory_limits=512)
+"""It parses three responses of up to 8 MiB at a time, and keeps their differences."""
 _PORTS: Final = {OLD: 18081, AGAIN: 18082, NEW: 18083}
 _SEEDS: Final = {OLD: "1", AGAIN: "2", NEW: "1"}
 """The seed determines Python's set order.
@@ -45,6 +53,7 @@ Unchanged code keeps the old order, and the second copy reveals that the order i
 """
 _CALLS: Final = "/trial/calls.gz"
 _MOUNT: Final = {"name": "calls", "mountPath": "/trial", "readOnly": True}
+_STORED: Final = {"name": "stored", "mountPath": "/stored"}
 _WITHOUT_MESH: Final = {"sidecar.istio.io/inject": "false", "istio.io/dataplane-mode": "none"}
 """Disables service meshes, whose proxy would accept connections that must fail."""
 
@@ -97,9 +106,17 @@ def calls(job: Manifest, compressed: bytes) -> Manifest:
     return manifest_of("v1", "ConfigMap", metadata, binaryData=files)
 
 
+def read_calls(config_map: Manifest) -> bytes:
+    """Return the compressed invocations in a ConfigMap of `calls`."""
+    return base64.b64decode(config_map["binaryData"][_CALLS.rpartition("/")[2]])
+
+
 def _pod(args: ReplayTestArgs) -> Manifest:
     functions = {OLD: args.old, AGAIN: args.old, NEW: args.new}
-    caller = _monitor_container(CALLER, args, "caller", _CALLS, *map(str, _PORTS.values()))
+    paths, mounts = (_CALLS, _STORED["mountPath"]), {"volumeMounts": [_MOUNT, _STORED]}
+    guard = _monitor_container(GUARD, args, _MONITOR_COMPUTE)
+    loader = _monitor_container(LOADER, args, _MONITOR_COMPUTE, *paths, str(REPLAY_TEST_LOADER))
+    caller = _monitor_container(CALLER, args, _CALLER_COMPUTE, *paths, *map(str, _PORTS.values()))
     return {
         "restartPolicy": "OnFailure",
         "terminationGracePeriodSeconds": 1,
@@ -109,10 +126,11 @@ def _pod(args: ReplayTestArgs) -> Manifest:
         "dnsPolicy": "None",
         "dnsConfig": {"nameservers": ["127.0.0.1"]},
         **args.placement.pod_fields(args.new.architecture),
-        "initContainers": [_monitor_container(GUARD, args, "guard")],
-        "containers": [*map(_function, functions, functions.values()), {**caller, "volumeMounts": [_MOUNT]}],
+        "initContainers": [guard, {**loader, **mounts, "env": [from_field("HOST", "status.podIP")]}],
+        "containers": [*map(_function, functions, functions.values()), {**caller, **mounts}],
         "volumes": [
             {"name": "calls", "configMap": {"name": args.name}},
+            {"name": _STORED["name"], "emptyDir": {"sizeLimit": f"{11 * MAX_STORED_EVENTS}Mi"}},
             *({**build_tmp_volume(function), "name": name} for name, function in functions.items()),
         ],
     }
@@ -143,12 +161,12 @@ def _function(name: str, function: FunctionArgs) -> Manifest:
     }
 
 
-def _monitor_container(name: str, args: ReplayTestArgs, module: str, *arguments: str) -> Manifest:
+def _monitor_container(name: str, args: ReplayTestArgs, compute: Compute, *arguments: str) -> Manifest:
     return {
         "name": name,
         "image": args.monitor_image,
-        "command": ["python", "-m", f"monitor.trial.{module}", *arguments],
-        "resources": compute_resources(_MONITOR_COMPUTE.raise_cpu_limit(args.new.helper_millicores)),
+        "command": ["python", "-m", f"monitor.trial.{name}", *arguments],
+        "resources": compute_resources(compute.raise_cpu_limit(args.new.helper_millicores)),
         "securityContext": restricted(),
         "terminationMessagePolicy": "FallbackToLogsOnError",
     }

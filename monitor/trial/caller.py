@@ -1,4 +1,4 @@
-"""`python -m monitor.trial.caller CALLS OLD AGAIN NEW`: replays invocations and logs a report.
+"""`python -m monitor.trial.caller CALLS FOLDER OLD AGAIN NEW`: replays invocations and logs a report.
 
 The three ports receive each invocation at the same time, so that their timestamps agree. Invocations that
 appear to differ are repeated, to rule out random differences.
@@ -16,6 +16,7 @@ import sys
 import time
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
 from monitor import logs
@@ -64,8 +65,7 @@ class Function:
 
     def call(self, number: int, call: Json) -> Outcome:
         """Invoke the function, and return the outcome."""
-        body = call["body"]
-        data = body.encode(errors="replace") if isinstance(body, str) else base64.b64decode(body["base64"])
+        data = _read_body(call["body"])
         self._connection.timeout = timeout = BASE_TIMEOUT_SECONDS + call["ms"] / 100
         try:
             self._connection.request("POST", "/", data, {**call["headers"], "x-trial-call": str(number)})
@@ -80,6 +80,12 @@ class Function:
             return Outcome(error="ENDED", message="the function's process ended")
         finally:
             self._connection.close()
+
+
+def _read_body(body: str | Path | Json) -> bytes:
+    if isinstance(body, Path):
+        return body.read_bytes()
+    return body.encode(errors="replace") if isinstance(body, str) else base64.b64decode(body["base64"])
 
 
 def _parse_reply(reply: Json) -> Outcome:
@@ -142,7 +148,11 @@ def run_replay_test(invocations: Sequence[Json], functions: Sequence[Function]) 
         def replay(numbers: Sequence[int], repeat_deadline: float) -> bool:
             unresponsive = 0
             for number in numbers:
-                if unresponsive == MAX_UNRESPONSIVE or time.monotonic() > repeat_deadline:
+                if (
+                    unresponsive == MAX_UNRESPONSIVE
+                    or time.monotonic() > repeat_deadline
+                    or comparison.is_full
+                ):
                     return False
                 attempt = Attempt(
                     *threads.map(Function.call, functions, [number] * 3, [invocations[number]] * 3)
@@ -194,11 +204,14 @@ def _find_slowdown(
     return ""
 
 
-def main(path: str, *ports: str) -> None:
-    """Replay the invocations in a file, and log the report."""
+def main(path: str, folder: str, *ports: str) -> None:
+    """Replay the invocations in a file, and log the report. The folder has the files of `loader`."""
     logs.configure(None)
     with gzip.open(path) as file:
         invocations = json.load(file)
+    for number, invocation in enumerate(invocations):
+        if "stored" in invocation:
+            invocation["body"] = Path(folder, str(number))
     functions = [Function(os.environ.get("HOST") or "127.0.0.1", int(port)) for port in ports]
     logging.getLogger("monitor.trial").info(REPORT_LOG_MESSAGE, extra=run_replay_test(invocations, functions))
 

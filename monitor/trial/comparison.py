@@ -25,6 +25,8 @@ _SIGNIFICANT_COUNT = 14
 
 The probability that the new code is the outlier of three this many times in a row is one in five million.
 """
+MAX_KEPT_CHARACTERS = 24 * 2**20
+"""Limit for the parts of responses that differ. With their differences, they take up to ten times as much."""
 _MAX_EXAMPLE_LENGTH = 80
 _MAX_NAMED_FIELDS = 5
 
@@ -76,12 +78,21 @@ class Comparison:
     def __init__(self, failed: Sequence[bool]) -> None:
         self.attempts: list[list[Attempt]] = [[] for _ in failed]
         self._failed = failed
+        self._kept_characters = 0
         self._unordered: set[FieldPath] = set()
         self._differences: dict[tuple[int, int], _Differences] = {}
         """Cached differences by invocation index and attempt index."""
 
+    @property
+    def is_full(self) -> bool:
+        """Whether further attempts might not fit into the memory."""
+        return self._kept_characters > MAX_KEPT_CHARACTERS
+
     def add(self, call: int, attempt: Attempt) -> None:
         """Add an attempt of an invocation."""
+        values = _without_common_parts([outcome.value for outcome in attempt])
+        attempt = Attempt(*(each._replace(value=value) for each, value in zip(attempt, values, strict=True)))
+        self._kept_characters += sum(len(repr(value)) for value in values)
         self.attempts[call].append(attempt)
         if reordered := set(_reordered(attempt.old.value, attempt.again.value)) - self._unordered:
             self._unordered |= reordered
@@ -90,8 +101,11 @@ class Comparison:
     def findings(self) -> list[Finding]:
         """Return the result for each invocation, based on all its attempts."""
         values = _ValueComparator([list(self._differences_for(call)) for call in range(len(self.attempts))])
+        skipped = "the differences are too large to compare" if self.is_full else "the replay test timed out"
         results = [
             _finding_from_errors(attempts, has_failed=self._failed[index]) or values.finding(index)
+            if attempts
+            else Finding(UNJUDGED, skipped)
             for index, attempts in enumerate(self.attempts)
         ]
         is_flaky = any(item.old.error != item.again.error for attempts in self.attempts for item in attempts)
@@ -129,10 +143,28 @@ class _Differences(NamedTuple):
     new: dict[FieldPath, tuple[Any, Any]]
 
 
+def _without_common_parts(values: Sequence[Any]) -> list[Any]:
+    """Return the values with None for each member that is the same in all. A response can have megabytes.
+
+    A list that differs stays whole, because its order may be random.
+    """
+    if all(value == values[0] and repr(value) == repr(values[0]) for value in values[1:]):
+        return [None] * len(values)
+    if not all(isinstance(value, dict) for value in values):
+        return list(values)
+    shared = {
+        key: _without_common_parts([value[key] for value in values])
+        for key in values[0]
+        if all(key in value for value in values)
+    }
+    return [
+        {key: shared[key][index] if key in shared else item for key, item in value.items()}
+        for index, value in enumerate(values)
+    ]
+
+
 def _finding_from_errors(attempts: Sequence[Attempt], *, has_failed: bool) -> Finding | None:
     """Return the result for an invocation that fails or lacks a resource, otherwise None."""
-    if not attempts:
-        return Finding(UNJUDGED, "the replay test timed out")
     old, again, new = attempts[0]
     if old.needs:
         return Finding(UNJUDGED, f"needs {old.needs}")

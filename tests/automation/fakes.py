@@ -138,6 +138,7 @@ class JobCluster(Fake):
 
     def __init__(self):
         self.all, self.pods, self.answers, self.refusals = {}, {}, {}, {}
+        self.config_maps = {}
 
     def create(self, job):
         name = job["metadata"]["name"]
@@ -188,6 +189,10 @@ class JobCluster(Fake):
 
     def ensure_config_map(self, config_map):
         assert config_map["metadata"]["name"] in self.all
+        self.config_maps.setdefault(config_map["metadata"]["name"], config_map)
+
+    def read_config_map(self, name):
+        return self.config_maps.get(name)
 
     def end(self, job, status=None, *, at=60, reason="", kind="", **body):
         """Ends a Job, with the function's response if a status is given."""

@@ -2,7 +2,7 @@
 
 import contextlib
 import json
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from automation.adapters.kubernetes.client import (
@@ -14,8 +14,10 @@ from automation.adapters.kubernetes.client import (
 from automation.events.model import HAS_FUNCTION_LABELS
 from automation.ports import Json
 from components.manifests import job_run, replay_test
+from components.manifests.network_policies import REPLAY_TEST_LOADER
 from kn_common.kubernetes_client.rest import AlreadyExists, NotFound
 from monitor.caller import RESPONSE_LOG_MESSAGE
+from monitor.trial import loader
 from monitor.trial.caller import REPORT_LOG_MESSAGE
 
 RESULT_RECORDED_LABEL: Final = "build.notifi.network/settled"
@@ -75,6 +77,16 @@ class KubernetesJobRuns(NamespaceClient):
     def ensure_config_map(self, config_map: Json) -> None:
         with translate_errors(self._ERROR_PREFIX), contextlib.suppress(AlreadyExists):
             self._client.create(self._path("/api/v1", "configmaps"), dict(config_map))
+
+    def read_config_map(self, name: str) -> Json | None:
+        return self._find(self._path("/api/v1", f"configmaps/{name}"))
+
+    def send_to_loader(self, pod: Json, bodies: Iterable[bytes]) -> str:
+        try:
+            loader.send(pod["status"]["podIP"], REPLAY_TEST_LOADER, bodies)
+        except OSError as error:
+            return f"the control plane cannot reach its pod on port {REPLAY_TEST_LOADER} ({error})"
+        return ""
 
     def read_response(self, pod: str) -> Json | None:
         return self._find_log_entry(pod, job_run.CALLER, RESPONSE_LOG_MESSAGE)

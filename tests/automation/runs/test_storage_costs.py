@@ -28,7 +28,9 @@ def test_invocation_does_not_rewrite_the_history(storage):
     )
     assert requests["PUT"] == 60 + 1 + 2, "one move to the large object, and one hour in the index"
     assert sum(storage.objects.written) < 60 * 20_000
-    assert [int(item.event.id) for item in history.list_replayable(FUNCTION)] == [*range(559, 59, -1)]
+    assert [int(item.event.id) for item in history.list_invocations(FUNCTION) if item.sample] == [
+        *range(559, 59, -1)
+    ]
 
 
 def test_invocation_of_another_replica_survives_a_move(storage, monkeypatch):

@@ -37,6 +37,7 @@ PODS = {
     "foreign source": Pod(OURS, {"eventing.knative.dev/SourceName": "another"}),
     "schedules": Pod("knative-eventing", {"eventing.knative.dev/source": "ping-source-controller"}),
     "cron job": Pod(OURS, function_labels("tp", "p", "schedule")),
+    "replay test": Pod(OURS, function_labels("tp", "p", "trial")),
     "eventing": Pod("knative-eventing", {"app": "eventing-controller"}),
     "dns": Pod("kube-system", {"k8s-app": "kube-dns"}),
     "rabbitmq": Pod("rabbitmq-dev", RABBITMQ),
@@ -70,7 +71,7 @@ ALLOWED = connections("""
     function -> dns 53, aws 443, aws ipv6 443, notifi 4000, service 8081
     build -> aws 443 80, api server 6443, service 8081, dns 53
     service -> aws 443, api server 6443, rabbitmq 5672, broker ingress 8080, notifi 4000 5000
-    service -> dead letters 8080, gateway 8081, activator 8012
+    service -> dead letters 8080, gateway 8081, activator 8012, replay test 18084
     schedules -> broker ingress 8080
     cron job -> broker ingress 8080
     dead letters -> rabbitmq 5672, broker ingress 8080
@@ -92,7 +93,9 @@ DENIED = connections("""
     function -> api server 443, tenant 443
     build -> broker ingress 8080, notifi 4000, api server 80 443, tenant 80 443 6443
     service -> metadata 443, metadata ipv6 80 443, function 8080 8012, rabbitmq of prd 5672
-    service -> rabbitmq 15672 5671
+    service -> rabbitmq 15672 5671, replay test 8080
+    function -> replay test 18084
+    replay test -> service 8080 8081, dns 53, aws 443
     schedules -> function 8012
     eventing -> broker ingress 8080
     dead letters -> api server 6443, aws 443
@@ -205,7 +208,8 @@ def test_every_policy_is_declared_and_covered():
     `dns` also selects all pods.
     """
     keys = (
-        "default-deny dns functions builds service dead-letters schedules broker-ingress dispatchers source"
+        "default-deny dns functions builds service dead-letters schedules replay-tests broker-ingress "
+        "dispatchers source"
     )
     names = environment(serviceImageBuild="false").outputs["platform-network"]["policies"]
     assert names == [f"knative-lambda-{key}" for key in keys.split()]
