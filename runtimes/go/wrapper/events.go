@@ -142,6 +142,12 @@ func (e *event) restore() error {
 			e.attributes["subject"] = value
 		}
 	}
+	// This is the key of stored data. A handler might log it or pass it on.
+	if _, present := fields["data"]; present {
+		delete(fields, "data")
+		text, _ := json.Marshal(fields) // its values have just been decoded
+		e.attributes["invocation"] = string(text)
+	}
 	e.invocationID = jsonString(fields["invocationId"])
 	return e.setMetadata(fields["metadata"])
 }

@@ -98,6 +98,8 @@ function restoreInvocation({ envelope, data }) {
   if (!isRecord(original)) throw new InvalidEvent('the invocation attribute must be a JSON object');
   for (const name of ['id', 'source', 'type']) if (typeof original[name] === 'string') envelope[name] = original[name];
   if ('subject' in original) envelope.subject = nonEmptyString(original.subject); // for subscriptions; null: no subject
+  // `data` is the key of stored data. A handler might log it or pass it on.
+  if (original.data) envelope.extensions.invocation = JSON.stringify({ ...original, data: undefined });
   return unwrapPayload(envelope, { ...original, payload: data });
 }
 

@@ -166,6 +166,8 @@ def _restore_attributes(envelope: Envelope) -> tuple[Envelope, dict[str, Any]]:
     # Set for an event from a subscription. It is null if that event had no subject.
     if "subject" in original:
         attributes["subject"] = original["subject"] if isinstance(original["subject"], str) else None
+    if original.pop("data", None):  # The key of stored data. A handler might log it or pass it on.
+        attributes["extensions"] = {**envelope.extensions, "invocation": json.dumps(original)}
     return envelope._replace(**attributes), original
 
 

@@ -11,11 +11,14 @@ import time
 import psutil
 import pytest
 
+from automation.events.stored_data import find_delivered_key
 from runtimes.python.wrapper.own_server import assign_port
 from tests.runtimes.go.entrypoints import FOLDER, WEB, launch_lambda, launch_proxy, launch_server
 from tests.runtimes.process import SPAN, TRACE, TRACEPARENT, TRANSIENT, FunctionProcess
 from tests.runtimes.record_server import record_server
 from tests.runtimes.toolchains import PARSERS, write
+from tests.support.blocks import generate_block
+from tests.support.stored_events import delivery_headers, key_of
 from tests.support.waiting import eventually
 
 SERVER, RUNTIME = [sys.executable, "-S", "server.py"], [sys.executable, "-S", "runtime.py"]
@@ -153,6 +156,14 @@ def test_runtime_gets_the_variables_and_headers_of_aws(functions):
     assert int(environ["AWS_LAMBDA_FUNCTION_MEMORY_SIZE"]) > 0
     assert headers["Content-Type"] == "application/json"
     assert headers["Lambda-Runtime-Trace-Id"] == f"Root=1-{TRACE[:8]}-{TRACE[8:]};Parent={SPAN};Sampled=1"
+
+
+def test_key_of_stored_data_is_recorded_but_not_passed_on(functions, control_plane):
+    function = launch_lambda(functions, RUNTIME, K_REVISION="r", **control_plane.variables).started()
+    reply = function.send(generate_block(1, 40_000), **delivery_headers(1))
+    assert (reply.result["event"]["number"], key_of(1).encode() in reply.body) == (1, False)
+    (sample,) = eventually(lambda: control_plane.records("samples"))
+    assert find_delivered_key(sample["headers"]) == key_of(1)
 
 
 def test_errors_have_their_type_and_stack_trace(functions, control_plane):
