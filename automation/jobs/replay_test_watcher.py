@@ -245,10 +245,12 @@ def replay_request(invocation: InvocationRecord, function: FunctionId) -> dict[s
         {name: str(text) for name, text in invocation.sample["headers"].items()},
         invocation.sample.get("body", ""),
     )
+    key = find_stored_key(invocation)
     if "ce-invocation" in headers:
-        headers["ce-invocation"] = quote(
-            _without_deadline(unquote(headers["ce-invocation"].encode("latin-1", "replace")))
-        )
+        original = _without_deadline(unquote(headers["ce-invocation"].encode("latin-1", "replace")))
+        if key:  # Only some runtimes hide it from the handler, so responses could differ by it.
+            original = json.dumps({name: each for name, each in json.loads(original).items() if each != key})
+        headers["ce-invocation"] = quote(original)
     return {
         "about": {"id": run["id"], "subject": subject_of(run), "data": run["data_preview"]},
         "ms": invocation.ms,
@@ -256,7 +258,7 @@ def replay_request(invocation: InvocationRecord, function: FunctionId) -> dict[s
         "headers": headers,
         "body": _without_deadline(body) if isinstance(body, str) else body,
         "requests": invocation.sample.get("requests", []),
-        **({"stored": key} if (key := find_stored_key(invocation)) else {}),
+        **({"stored": key} if key else {}),
     }
 
 

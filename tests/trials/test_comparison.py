@@ -42,3 +42,31 @@ def test_only_floats_may_differ_in_their_last_digits(old, new, kind):
     comparison = Comparison([False])
     comparison.add(0, Attempt(*(Outcome({"amount": value}) for value in (old, old, new))))
     assert comparison.findings()[0].kind == kind
+
+
+def add_large_responses(comparison, call, new_amount):
+    responses = (
+        {"at": at, "transfers": [{"hash": "0" * 1000, "amount": amount}] * 1000}
+        for at, amount in ((1.0, 1), (1.1, 1), (1.2, new_amount))
+    )
+    comparison.add(call, Attempt(*map(Outcome, responses)))
+
+
+def test_equal_parts_of_large_responses_take_no_memory():
+    comparison = Comparison([False] * 32)
+    for call in range(32):
+        add_large_responses(comparison, call, 1)
+
+    assert (comparison.is_full, len(repr(comparison.attempts)) < 20_000) == (False, True)
+    assert {finding.kind for finding in comparison.findings()} == {SAME}
+
+
+def test_large_differences_fill_the_comparison():
+    comparison = Comparison([False] * 32)
+    for call in range(32):
+        if not comparison.is_full:
+            add_large_responses(comparison, call, 2)
+
+    findings = comparison.findings()
+    assert findings[0][:3] == (DIFFERS, "transfers[].amount", "2 instead of 1")
+    assert findings[-1][:2] == (UNJUDGED, "the differences are too large to compare")
