@@ -18,7 +18,7 @@ from automation.events.field_readers import (
     format_value,
     parse_time,
 )
-from automation.events.json_text import to_json_text
+from automation.events.json_text import JsonText, to_json_text
 from automation.events.model import (
     EventMeta,
     FunctionId,
@@ -45,15 +45,13 @@ def _invocation(*, waits: bool) -> Callable[[ParseContext], Invocation]:
         fields = reading.fields if wrapped else Fields({}, reading.fields.problems)
         metadata, deadline = _metadata(fields)
         is_bytes = fields.flag("is_base64_encoded")
-        if is_bytes and not _is_base64(payload):
-            fields.add_problem(
-                "payload", f"{format_value(payload)} is not valid base64, but isBase64Encoded is set"
-            )
+        if is_bytes:
+            _check_base64(fields, payload)
         return Invocation(
             meta=reading.meta,
             function=reading.required_function,
             waits=waits,
-            payload=None if payload is None else to_json_text(payload),
+            payload=payload if payload is None or isinstance(payload, JsonText) else to_json_text(payload),
             is_bytes=is_bytes,
             invocation_id=fields.text("invocation_id", syntax=PRINTABLE) or _derive_invocation_id(reading),
             correlation_id=fields.text("correlation_id", syntax=PRINTABLE) or reading.meta.correlation_id,
@@ -64,12 +62,15 @@ def _invocation(*, waits: bool) -> Callable[[ParseContext], Invocation]:
     return build
 
 
-def _is_base64(payload: Any) -> bool:
+def _check_base64(fields: Fields, payload: Any) -> None:
+    if isinstance(payload, JsonText):  # A large array or object is described without decoding it.
+        payload = json.loads({b"[": b"[]", b"{": b"{}"}.get(payload[:1], payload))
     try:
         base64.b64decode(payload, validate=True)
     except (ValueError, TypeError):
-        return False
-    return True
+        fields.add_problem(
+            "payload", f"{format_value(payload)} is not valid base64, but isBase64Encoded is set"
+        )
 
 
 def _derive_invocation_id(context: ParseContext) -> str:

@@ -19,9 +19,9 @@ MAX_ATTRIBUTES_BYTES: Final = 64 * _KIB
 MAX_ATTRIBUTES: Final = 200
 """Each attribute becomes an HTTP header, and servers limit their number."""
 MAX_EVENT_BYTES: Final = MAX_DATA_BYTES + MAX_ATTRIBUTES_BYTES
-"""The body of an event, in either content mode."""
+"""The body of an event or an invocation, in either content mode."""
 MAX_API_BYTES: Final = 2 * _MIB + MAX_ATTRIBUTES_BYTES
-"""The body of a command, an invocation or a batch, and of any request to the event API without a token."""
+"""The body of a command or a batch, and of any request to the event API without a token."""
 MAX_RESULT_BYTES: Final = 8176 * _KIB
 """A handler's result. Its response is an event, and so is each event in it once it is encoded again."""
 

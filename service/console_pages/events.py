@@ -13,6 +13,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation import schemas
+from automation.concurrency import large_payloads
 from automation.errors import InvalidEvent, PlatformError
 from automation.events import untrusted_json
 from automation.events.function_ids import TENANT_ATTRIBUTE
@@ -20,6 +21,7 @@ from automation.events.json_members import read_members
 from automation.events.json_text import JsonText, encode
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES, is_custom_type
+from automation.events.size_limits import MAX_EVENT_BYTES
 from automation.events.types import NOTIFI_TYPE_PREFIX, TYPE_PREFIX, TYPES
 from automation.function_stacks.function_list import MAX_LIMIT, Query
 from automation.invocations.event_routes import parse_event_types
@@ -27,16 +29,19 @@ from automation.runs.record import run_id
 from service.console.event_form import Form, fields_of
 from service.console.json_layout import indent_json
 from service.console_pages.change import event_from_form, plan_page, reply_data, send_event, send_for_reply
-from service.console_pages.responses import Console, problems_of
+from service.console_pages.responses import INVOCATION_PATH, Console, problems_of
 from service.console_pages.scopes import scope_of
 from service.http import strict_json
 from service.http.errors import NotFound
+from service.http.request_body import too_large_error
 from service.routes.routing import Endpoint
 
 PATH: Final = "/console/events"
 FIELDS: Final = "fields"
 JSON: Final = "json"
 """Values of the `as` field, which switches between the form and JSON views without planning."""
+_MAX_SHOWN_BYTES: Final = 64 * 1024
+"""A larger payload does not fit on a command line, and is not repeated below the response."""
 
 
 def title_of(event_type: str) -> str:
@@ -103,7 +108,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         fields = await console.form(request)
         event = event_from_form({"type": f"{TYPE_PREFIX}invoke.sync", "subject": fields.get("function", "")})
         try:
-            event["data"] = encode({"payload": _read_json(fields, "payload", "null")})
+            event["data"] = encode({"payload": await _read_json(fields, "payload", "null")})
             started_at = time.perf_counter()
             response = await send_event(console, request, event)
         except PlatformError as error:
@@ -115,15 +120,15 @@ def endpoints(console: Console) -> list[Endpoint]:
             milliseconds=1000 * (time.perf_counter() - started_at),
             answer=reply_data(response),
             body=_format_result(response.body),
-            event=encode(event).decode(),
+            event=encode(event).decode() if len(event["data"]) <= _MAX_SHOWN_BYTES else "",
             run=_run_id(event),
         )
 
     return [
         Endpoint("GET", PATH, show),
         Endpoint("POST", PATH, send),
-        Endpoint("GET", "/console/call", show_invocation_form),
-        Endpoint("POST", "/console/call", invoke),
+        Endpoint("GET", INVOCATION_PATH, show_invocation_form),
+        Endpoint("POST", INVOCATION_PATH, invoke),
     ]
 
 
@@ -135,7 +140,10 @@ async def _send_custom_event(console: Console, request: Request, fields: Mapping
                 'type: this is a platform event type; use its form under "Platform events" below'
             )
         event = event_from_form({"type": event_type, "subject": fields.get("subject", "")})
-        event |= {TENANT_ATTRIBUTE: fields.get("team", "").strip(), "data": _read_json(fields, "data", "{}")}
+        event |= {
+            TENANT_ATTRIBUTE: fields.get("team", "").strip(),
+            "data": await _read_json(fields, "data", "{}"),
+        }
         reply = await send_for_reply(console, request, event)
     except PlatformError as error:
         return _render_custom_form(console, request, fields, error=error)
@@ -145,14 +153,16 @@ async def _send_custom_event(console: Console, request: Request, fields: Mapping
     )
 
 
-def _read_json(fields: Mapping[str, str], name: str, default: str) -> JsonText:
+async def _read_json(fields: Mapping[str, str], name: str, default: str) -> JsonText:
     """Return a field's JSON as it was typed, so that numbers keep their digits. Raises InvalidEvent."""
-    text = fields.get(name, "").strip() or default
+    text = JsonText((fields.get(name, "").strip() or default).encode())
+    if len(text) > MAX_EVENT_BYTES:
+        raise too_large_error(MAX_EVENT_BYTES)
     try:
-        strict_json.loads(text)
+        await large_payloads.run(len(text), strict_json.check_syntax, text)
     except strict_json.InvalidJson as error:
         raise InvalidEvent(f'{name}: {error}; strings must be quoted, as in "Ada"') from None
-    return JsonText(text.encode())
+    return text
 
 
 def _format_result(response: bytes) -> str | None:

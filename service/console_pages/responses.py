@@ -3,7 +3,6 @@
 import asyncio
 import hashlib
 import time
-import urllib.parse
 from collections import Counter
 from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass
@@ -16,7 +15,9 @@ from starlette.responses import RedirectResponse, Response
 from automation.builds.queries import BuildQueries
 from automation.builds.queue import BuildQueueReader
 from automation.builds.uploads import CodeArchive
+from automation.concurrency import large_payloads
 from automation.errors import PlatformError
+from automation.events.size_limits import MAX_EVENT_BYTES
 from automation.functions.conditions import Condition
 from automation.invocations.custom_events import CustomEventRouter
 from automation.invocations.function_lookups import FunctionLookups
@@ -34,6 +35,7 @@ from service.console.scope import Scope, format_url
 from service.console_pages.scopes import requested_scope
 from service.dependencies import ServiceDependencies
 from service.http.errors import NotIdentified, Unauthorized, error_headers
+from service.http.form_data import parse_form
 from service.http.responses import HTMLResponse
 from service.rest.functions import Describe
 from service.rest.plans import PlanDependencies
@@ -41,6 +43,7 @@ from service.rest.runs import RunDependencies
 from service.rest.tenants import TenantList
 from service.rest.traces import FindTrace
 
+INVOCATION_PATH: Final = "/console/call"
 _LOCAL: Final = ("localhost", "127.0.0.1", "::1")
 _TITLES: Final = {403: "Access denied", 404: "Not found", 429: "Too many requests"}
 
@@ -210,9 +213,11 @@ class Console(ServiceDependencies):
     async def form(self, request: Request) -> Mapping[str, str]:
         """Return a form's fields, with CRLF line endings converted to LF."""
         if not hasattr(request.state, "form"):
-            body = (await self.read(request)).decode("utf-8", "replace")
-            fields = urllib.parse.parse_qsl(body, keep_blank_values=True)
-            request.state.form = {name: text.replace("\r\n", "\n") for name, text in fields}
+            # Percent-encoding can triple a payload.
+            limit = {"limit_bytes": 3 * MAX_EVENT_BYTES} if request.url.path == INVOCATION_PATH else {}
+            body = await self.read(request, **limit)
+            large_payloads.admit(len(body))
+            request.state.form = await large_payloads.run(len(body), parse_form, body)
         return dict(request.state.form)
 
 

@@ -152,6 +152,10 @@ class CloudEventHandler:
         if reply.status == PENDING_APPROVAL:
             stored = serialize_message(pairs, body, is_from_operator=incoming.is_from_operator)
             await self.store_plan_event(reply, stored)
+        return self.encode_response(event, reply, context)
+
+    def encode_response(self, event: Event, reply: Reply, context: RequestContext) -> EventResponse:
+        """Return the response for a result of `process`."""
         if reply.answer:
             return EventResponse(reply.answer.status, dict(reply.answer.headers), reply.answer.body)
         now, source = datetime.datetime.now(datetime.UTC), self._settings.source
