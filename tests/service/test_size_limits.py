@@ -134,7 +134,8 @@ def test_large_event_that_cannot_be_delivered_is_rejected_permanently(make_event
     (lambda: binary(PAID, body=bytes(MAX_EVENT_BYTES)), 202),
     (lambda: binary(PAID, body=bytes(MAX_EVENT_BYTES + 1)), 413),
     (lambda: binary(CALL, body=bytes(MAX_API_BYTES + 1)), 202),
-    (lambda: binary(f"{TYPE_PREFIX}invoke.async", body=bytes(MAX_API_BYTES + 1)), 413),
+    (lambda: binary(f"{TYPE_PREFIX}invoke.async", body=bytes(MAX_EVENT_BYTES)), 202),
+    (lambda: binary(f"{TYPE_PREFIX}command.function.deploy", body=bytes(MAX_API_BYTES + 1)), 413),
     (lambda: binary(PAID, note="x" * 65_000), 202),
     (lambda: binary(PAID, note="x" * 66_000), 400),
     (lambda: structured(PAID, note="x" * 66_000), 400),
@@ -168,7 +169,7 @@ async def test_only_the_brokers_copy_of_a_functions_event_may_exceed_the_api_lim
     sent = [
         (CALL, "/"),
         (f"{TYPE_PREFIX}response.success", "/"),
-        (f"{TYPE_PREFIX}invoke.async", "/"),
+        (f"{TYPE_PREFIX}command.function.deploy", "/"),
         (CALL, "/events"),
     ]
 

@@ -148,7 +148,7 @@ async def test_commands_attributes_and_anonymous_senders_keep_their_limits(make)
     world, deep, large = Hops(make).world, json.dumps(nest(70)).encode(), b'"%b"' % (b"x" * MAX_API_BYTES)
     custom = with_data(MINED, deep, thirdpartyid="tp1")[1]["content"]
     invalid = [
-        *with_data(f"{TYPE_PREFIX}invoke.async", deep, subject="tp1/p1"),
+        *with_data(f"{TYPE_PREFIX}command.function.deploy", deep, subject="tp1/p1"),
         raw(STRUCTURED, b'{"thirdpartyid":"other",' + custom[1:]),
         binary(MINED, body=b'{"a":1,"a":2},"type":"other"', thirdpartyid="tp1"),
         structured(MINED, "[]", datacontenttype="application/cloudevents+xml", thirdpartyid="tp1"),
