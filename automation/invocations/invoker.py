@@ -207,7 +207,7 @@ class Invoker:
         self._require_trigger(invocation.function)
         has_sender = not invocation.meta.is_from_broker
         try:
-            self._broker.send(replace(messages.start_event(invocation), has_sender=has_sender))
+            self._broker.send(replace(messages.compact_start_event(invocation), has_sender=has_sender))
         except EventRejected as error:
             raise InvalidEvent(f"the Broker rejected the invocation: {error}") from error
         return Reply(

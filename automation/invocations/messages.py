@@ -14,21 +14,32 @@ import json
 from dataclasses import replace
 from typing import Final
 
-from automation.events.json_text import JsonText, encode
+from automation.events.event_content import DATA, JSON, Content, choose_mode
+from automation.events.json_text import encode
 from automation.events.model import Invocation
 from automation.events.types import PING, TYPE_PREFIX
 from automation.invocations.start_events import start_event_id
-from automation.outbox.cloudevents import Message, structured
+from automation.outbox.cloudevents import Message, encode_event
 from components.manifests.function import START_EVENT, start_source
 
 SCHEDULED: Final = TYPE_PREFIX + "invoke.scheduled"
 
 
 def start_event(invocation: Invocation, **attributes: str | None) -> Message:
-    """Return the event for the function's Trigger. A duplicate invocation gets the same event ID.
+    """Return the structured event for the function's Trigger. A duplicate invocation gets the same event ID.
 
     `attributes` are further attributes of the original event, which the handler sees.
     """
+    return encode_event(_start_attributes(invocation, **attributes), _content(invocation, invocation.payload))
+
+
+def compact_start_event(invocation: Invocation) -> Message:
+    """Like `start_event`, but a large payload travels in binary mode, where it keeps its size."""
+    attributes = _start_attributes(invocation)
+    return encode_event(attributes, choose_mode(_content(invocation, invocation.payload), attributes))
+
+
+def _start_attributes(invocation: Invocation, **attributes: str | None) -> dict[str, str]:
     function, meta = invocation.function, invocation.meta
     original = {
         "id": meta.id,
@@ -37,7 +48,7 @@ def start_event(invocation: Invocation, **attributes: str | None) -> Message:
         "invocationId": invocation.invocation_id,
         "metadata": invocation.metadata,
     }
-    return _structured(
+    return _attributes(
         invocation,
         id=start_event_id(function, meta.source, meta.id),
         type=START_EVENT,
@@ -45,7 +56,6 @@ def start_event(invocation: Invocation, **attributes: str | None) -> Message:
         subject=function.parser_id,
         causationid=meta.id,
         invocation=json.dumps({name: value for name, value in original.items() if value} | attributes),
-        data=invocation.payload,
     )
 
 
@@ -55,7 +65,7 @@ def direct_request(invocation: Invocation, deadline: datetime.datetime | None) -
     if deadline:
         metadata["deadlineAt"] = deadline.isoformat()
     if invocation.is_bytes:  # An event's data can be binary, but a field within the data cannot.
-        return start_event(replace(invocation, metadata=metadata))
+        return compact_start_event(replace(invocation, metadata=metadata))
     data = {
         "functionName": invocation.function.parser_id,
         "namespace": invocation.function.third_party_id,
@@ -64,14 +74,14 @@ def direct_request(invocation: Invocation, deadline: datetime.datetime | None) -
         "payload": invocation.payload,
         "metadata": metadata,
     }
-    return _structured(
+    attributes = _attributes(
         invocation,
         id=invocation.meta.id,
         type=_handler_event_type(invocation),
         source=invocation.meta.source,
         subject=str(invocation.function),
-        data=encode(data),
     )
+    return encode_event(attributes, _content(invocation, encode(data)))
 
 
 def _handler_event_type(invocation: Invocation) -> str:
@@ -79,16 +89,21 @@ def _handler_event_type(invocation: Invocation) -> str:
     return SCHEDULED if invocation.meta.type == PING else invocation.meta.type
 
 
-def _structured(invocation: Invocation, /, *, data: JsonText | None, **attributes: str) -> Message:
+def _content(invocation: Invocation, text: bytes | None) -> Content:
+    content_type, member = (
+        ("application/octet-stream", "data_base64") if invocation.is_bytes else (JSON, DATA)
+    )
+    return Content(content_type, text or b"", member)
+
+
+def _attributes(invocation: Invocation, /, **attributes: str) -> dict[str, str]:
     meta = invocation.meta
     document = {
         **attributes,
         **invocation.chain,
         "time": meta.time.isoformat() if meta.time else None,
-        "datacontenttype": "application/octet-stream" if invocation.is_bytes else "application/json",
         "correlationid": invocation.correlation_id,
         "traceparent": meta.traceparent,
         "tracestate": meta.tracestate or None,
-        "data_base64" if invocation.is_bytes else "data": data,
     }
-    return structured(document)
+    return {name: value for name, value in document.items() if value is not None}

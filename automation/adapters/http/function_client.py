@@ -44,7 +44,7 @@ class HttpFunctions:
     def call(
         self, name: str, message: Message, seconds: float, max_bytes: int = MAX_RESPONSE_BYTES
     ) -> FunctionResponse | None:
-        headers = ("content-type", message.content_type), ("prefer", "reply")
+        headers = ("content-type", message.content_type), ("prefer", "reply"), *message.headers.items()
         response = _await_restart(
             partial(self._send, name, "POST", "", headers, message.body, max_bytes), seconds
         )

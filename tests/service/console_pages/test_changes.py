@@ -262,7 +262,7 @@ async def test_invoke_form_keeps_payload(author, hello):
 
     assert_shows(await author.get("/console/call?function=acme/hello"), 'name="function" value="acme/hello"')
     for function, payload, status, message in [
-        ("acme/hello", "{", 400, "Payload: malformed JSON at line 1 column 2"),
+        ("acme/hello", "{", 400, "in double quotes: line 1 column 2"),
         ("acme/nobody", "1", 404, "there is no function acme/nobody"),
         ("", "1", 400, "Function: missing"),
     ]:
