@@ -7,13 +7,14 @@ from typing import Final, Protocol
 
 from automation.concurrency import large_payloads
 from automation.concurrency.requesters import requester
-from automation.concurrency.threads import BoundedExecutor
+from automation.concurrency.threads import BoundedExecutor, FairSemaphore
 from automation.errors import (
     DependencyUnavailable,
     FunctionBroken,
     FunctionNotReady,
     FunctionUnknown,
     InvalidEvent,
+    Saturated,
     Suspended,
 )
 from automation.events.model import FunctionId, Invocation, Reply, ResponseEvent
@@ -42,6 +43,10 @@ MAX_CONCURRENT_PUBLISHES: Final = 8
 """Maximum number of invocations that are published to the Broker concurrently."""
 MAX_QUEUED_PUBLISHES: Final = 256
 """Maximum number of invocations being published or queued. Further ones are rejected."""
+MAX_PAYLOAD_BYTES: Final = 64 * 2**20
+"""One tenant's share of the payloads in progress. Each is in memory about three times."""
+_SMALL_PAYLOAD_BYTES: Final = 64 * 1024
+"""The limits on the number of invocations suffice for these."""
 
 MARGIN_SECONDS: Final = 0.5
 """Extra wait beyond the function's time limit, so that its own timeout error can arrive."""
@@ -119,6 +124,7 @@ class Invoker:
         self._slots = InvocationSlots(MAX_CONCURRENT_INVOCATIONS, system)
         self._nested_slots = InvocationSlots(MAX_CONCURRENT_INVOCATIONS, system)
         """Slots for nested invocations, whose callers already hold regular slots."""
+        self._payload_bytes = FairSemaphore[None](MAX_PAYLOAD_BYTES, system)
         self._publishers = BoundedExecutor(
             MAX_CONCURRENT_PUBLISHES, MAX_QUEUED_PUBLISHES, "invocations are being published", system
         )
@@ -128,12 +134,16 @@ class Invoker:
 
         Raises PlatformError.
         """
-        if not invocation.waits:
-            return await self._publishers.run(
-                lambda: self._dispatch(invocation), requester(invocation.function.owner)
-            )
-        slots = self._nested_slots if invocation.meta.is_nested else self._slots
-        return await slots.run(lambda: self._dispatch(invocation), invocation.function)
+        tenant, size_bytes = requester(invocation.function.owner), len(invocation.payload or b"")
+        if not self._payload_bytes.acquire(tenant, size_bytes, force=size_bytes <= _SMALL_PAYLOAD_BYTES):
+            raise Saturated("too many invocations with large payloads are in progress; retry later")
+        try:
+            if not invocation.waits:
+                return await self._publishers.run(lambda: self._dispatch(invocation), tenant)
+            slots = self._nested_slots if invocation.meta.is_nested else self._slots
+            return await slots.run(lambda: self._dispatch(invocation), invocation.function)
+        finally:
+            self._payload_bytes.release(tenant, size_bytes)
 
     async def send_request(self, function: FunctionId, request: WebRequest) -> FunctionResponse:
         """Send an HTTP request to a function's internal address. Raises PlatformError."""

@@ -1,6 +1,8 @@
 """Tests that an invocation may be as large as a custom event on every route, and that its text arrives."""
 
+import asyncio
 import json
+import threading
 from urllib.parse import parse_qsl, urlencode
 
 import pytest
@@ -19,6 +21,7 @@ from tests.service.rest_harness import client_of
 from tests.service.test_size_limits import NOW, cyrillic
 from tests.service.test_tenant_data import with_data
 from tests.support.blocks import encode_block, generate_block
+from tests.support.waiting import eventually_async
 
 SYNC, ASYNC = (f"{TYPE_PREFIX}invoke.{kind}" for kind in ("sync", "async"))
 PATH, JSON = "/functions/tp1/p1", {"content-type": "application/json"}
@@ -98,6 +101,23 @@ async def test_limit_depends_on_the_token(world):
             assert (response.status_code, f"limit of {limit} bytes" in response.text) == (413, True)
     response = await client_of(world).post(PATH, content=cyrillic(MAX_EVENT_BYTES + 2), headers=JSON)
     assert (response.status_code, world.messages) == (413, [])
+
+
+async def test_payloads_in_progress_have_a_share_of_the_memory(world):
+    client, payload, released = client_of(world), cyrillic(), threading.Event()
+    call, held = world.functions.call, []
+    world.functions.call = lambda *arguments: (call(*arguments), released.wait(120))[0]
+    try:
+        while not (held and held[-1].done()):
+            held.append(asyncio.create_task(client.post(PATH, content=payload, headers=JSON)))
+            await eventually_async(lambda: len(world.messages) == len(held) or held[-1].done())
+        small = await client.post_event(binary(ASYNC, {}, subject="tp1/p1"), "/events")
+    finally:
+        released.set()
+
+    *accepted, rejected = [response.status_code for response in await asyncio.gather(*held)]
+    assert (set(accepted), 6 <= len(accepted) <= 8, rejected, small.status_code) == ({200}, True, 429, 202)
+    assert (await client.post(PATH, content=payload, headers=JSON)).status_code == 200
 
 
 @cases(b'1, "functionName": "other"', b"NaN", b'"\xff"', b" ")
