@@ -9,6 +9,7 @@ import pytest
 
 from automation.errors import InvalidEvent, SourceDenied, Suspended
 from automation.events.model import BuildComplete, BuildFailed, BuildStart, FunctionDeploy, FunctionId
+from automation.events.stored_data import FOLDER
 from automation.functions.inputs import ReplayTestEnded, RolloutObserved
 from automation.functions.replay_verdicts import Group, Verdict
 from automation.runs.invocation_records import InvocationRecord
@@ -23,6 +24,7 @@ from tests.service.messages import TYPE_PREFIX
 from tests.service.rest_harness import client_of
 from tests.service.test_releases import GATE, Platform, app, handler  # noqa: F401
 from tests.service.test_stages import send
+from tests.support.stored_events import delivery_headers, key_of
 
 OLD, NEW = "python3.11", "python3.14"
 ONE, TWO = FunctionId("acme", "one"), FunctionId("acme", "two")
@@ -186,6 +188,23 @@ async def test_skips_with_the_reason(files, reason, world, write):
         containing(reason),
         before,
     )
+
+
+async def test_large_events_are_evidence_only_if_they_are_stored(world):
+    await world.deploy_all(f"--runtime {OLD}")
+    world.parts.objects.put(FOLDER + key_of(1), b"{}", "application/json")
+    for name, headers in (("one", {"ce-invocation": delivery_headers(1)["ce_invocation"]}), ("two", {})):
+        event, sample = (
+            TriggeringEvent(id="1", source="chain", type="block"),
+            {"headers": headers, "mask": []},
+        )
+        record = InvocationRecord(at=milliseconds(world.clock.now), ms=1, event=event, sample=sample)
+        world.parts.invocation_history.append(world.state(f"acme/{name}"), [record])
+
+    entries = await world.upgrade()
+
+    assert (entries["one"]["result"], entries["two"]["result"]) == ("upgraded", "skipped")
+    assert "the last event was too large to record" in entries["two"]["reason"]
 
 
 async def test_promoted_image_is_upgraded_and_a_prebuilt_one_is_skipped(world):
