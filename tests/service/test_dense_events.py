@@ -63,5 +63,5 @@ def test_parts_can_end_at_any_depth():
 
 def test_command_is_still_decoded(monkeypatch):
     monkeypatch.setattr(dense_json, "MAX_CONTAINERS", 2)
-    event = {**ATTRIBUTES, "type": "io.knative.lambda.invoke.async", "data": [[], []]}
+    event = {**ATTRIBUTES, "type": "io.knative.lambda.command.function.deploy", "data": [[], []]}
     assert decode(STRUCTURED_HEADERS, json.dumps(event).encode()).data == [[], []]
