@@ -94,10 +94,8 @@ class StoredEvents:
             self._running_renewals[key] = asyncio.create_task(self._renew(key, data))
         return data
 
-    async def restore(self, content_type: str, body: bytes) -> Content:
-        """Return an event's data, whether or not its body is a reference. Raises PlatformError."""
-        if content_type != stored_data.CONTENT_TYPE:
-            return Content(content_type, body)
+    async def restore(self, body: bytes) -> Content:
+        """Return the data that an event's body refers to. Raises PlatformError."""
         reference = Reference.decode(body)
         if (data := await self.read(reference.key)) is None:
             raise InvalidEvent(stored_data.EXPIRED)

@@ -214,7 +214,7 @@ class DeadLetterGateway:
     async def _restore_data(self, reference: bytes) -> dict[str, Any]:
         """Return the fields of a dead letter's stored data. Its error stays readable without the bucket."""
         try:
-            content = await self._stored_events.restore(stored_data.CONTENT_TYPE, reference)
+            content = await self._stored_events.restore(reference)
         except PlatformError as error:
             is_final = isinstance(error, InvalidEvent)
             reason = error.message if is_final else "the event's data cannot be read right now; retry later"

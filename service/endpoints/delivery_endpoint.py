@@ -121,7 +121,7 @@ class DeliveryEndpoint:
     async def _send(self, url: str, headers: dict[str, str], body: bytes, tenant: str) -> HttpResponse:
         if headers.get("content-type") == stored_data.CONTENT_TYPE:  # a dead letter from before a switch
             try:
-                content = await self._stored_events.restore(stored_data.CONTENT_TYPE, body)
+                content = await self._stored_events.restore(body)
             except InvalidEvent:
                 return EXPIRED
             headers, body = {**headers, "content-type": content.content_type}, content.data

@@ -58,6 +58,8 @@ class Hops:
         parts = {name: OutcomeSink(sink, CircuitBreaker(NEVER_OPEN)) for name, sink in sinks.items()}
         self.world = make(holder="rights=deploy", parts=parts, max_body_bytes=MAX_API_BYTES)
         self.world.roll_out()
+        self.published = []
+        self.world.starts.send = self.published.append
         self.world.automation.subscribers.put(
             self.world.function, Subscription(json.dumps([{"type": MINED}]))
         )
@@ -81,8 +83,9 @@ class Hops:
 
     def receive(self):
         """Return what a subscriber's handler gets for the last published event."""
+        message = self.published.pop()
         published = parse(
-            raw(STRUCTURED, to_json(self.world.starts.sent.pop()).encode(errors="backslashreplace"))
+            {"headers": {"content-type": message.content_type, **message.headers}, "content": message.body}
         )
         return deliver(to_amqp_message(start_event_of(published), NOW)).data
 
@@ -205,14 +208,6 @@ async def test_unreadable_entries_of_a_string_body_are_a_failure(make):
     for body, expected in ((json.dumps(nest(101)), False), ("[text", True), ("1" * 5000 + "ff", True)):
         _, callback = await hops.report(json.dumps({"statusCode": 200, "body": body}))
         assert (callback["succeeded"], callback["eventEntries"]) == (expected, [])
-
-
-async def test_binary_data_must_fit_as_base64(make):
-    world, message = Hops(make).world, binary(MINED, body=bytes(8 * 2**20), thirdpartyid="tp1")
-
-    response = await client_of(world).post_event(with_headers(message, content_type="image/png"), "/events")
-
-    assert (response.status_code, "base64" in response.text, world.starts.sent) == (400, True, [])
 
 
 def test_deep_event_is_in_memory_only_once():

@@ -53,7 +53,7 @@ async def test_data_is_stored_once_for_all_subscribers(platform):
 
     assert (attributes, functions) == (ATTRIBUTES, FUNCTIONS)
     assert platform.objects == {stored_data.FOLDER + reference.key: BLOCK.data}
-    assert await platform.events.restore(stored_data.CONTENT_TYPE, reference.encode()) == BLOCK
+    assert await platform.events.restore(reference.encode()) == BLOCK
 
 
 async def test_data_that_the_history_can_record_is_not_stored(platform):
@@ -113,7 +113,7 @@ async def test_only_stored_data_can_be_read(platform):
     assert await platform.events.read("../runs/calls") is None
     expired = Reference(f"1700000000-{'0' * 32}", 5, "text/plain").encode()
     with pytest.raises(InvalidEvent, match="has expired"):
-        await platform.events.restore(stored_data.CONTENT_TYPE, expired)
+        await platform.events.restore(expired)
 
 
 async def test_failure_is_reported_with_the_context_id_of_the_stored_data(platform):
