@@ -14,7 +14,6 @@ from typing import Any, Final, NamedTuple
 from automation.errors import InvalidEvent
 from automation.events import event_rules
 from automation.events.http_binding import UNQUOTED, is_json, media_type, with_utf8
-from automation.events.json_members import read_members
 from automation.events.json_text import JsonText
 from automation.events.size_limits import MAX_DATA_BYTES, MAX_EMBEDDED_DATA_BYTES, MAX_EVENT_BYTES
 
@@ -50,9 +49,8 @@ class Content(NamedTuple):
         return {_DATA_TYPE: content.content_type, **data}
 
 
-def read_embedded(body: bytes, content_type: str) -> Content:
-    """Return the data of a structured event. Raises ValueError."""
-    members = read_members(body)
+def read_embedded(members: Mapping[str, bytes], content_type: str) -> Content:
+    """Return the data among the members of a structured event. Raises ValueError."""
     names = [name for name in (_DATA_BASE64, DATA) if members.get(name, b"null") != b"null"]
     if len(names) > 1:
         raise ValueError("data and data_base64 are mutually exclusive")

@@ -9,7 +9,7 @@ from automation.errors import InvalidEvent
 from automation.events import event_content, event_rules
 from automation.events.event_content import JSON, Content
 from automation.events.http_event import HttpEvent
-from automation.events.json_members import replace_members
+from automation.events.json_members import read_members, replace_members
 from automation.events.model import FunctionId
 from automation.events.outbox_events import derive_event_id
 from automation.events.size_limits import MAX_DATA_BYTES
@@ -78,7 +78,9 @@ def read_content(event: HttpEvent) -> Content:
     attributes, content = event.attributes, Content(event.content_type or JSON, event.body)
     try:
         if event.structured:
-            content = event_content.read_embedded(event.body, attributes.get("datacontenttype") or JSON)
+            content = event_content.read_embedded(
+                read_members(event.body), attributes.get("datacontenttype") or JSON
+            )
         content = event_content.choose_mode(content, attributes)
         if attributes["type"] in event_rules.RESPONSE_TYPES and len(content.data) > MAX_DATA_BYTES:
             # The rejected event in a response is for the dead-letter sink, which gets its own copy.

@@ -12,6 +12,7 @@ from automation.events.size_limits import MAX_API_BYTES, MAX_DATA_BYTES
 from automation.invocations.routing_decisions import MEDIA_TYPE, FanOut
 from automation.invocations.subscribers import Subscription
 from components.settings.functions import FunctionSettings
+from service.events.sent_events import parse_sent_event
 from service.http import event_data, strict_json
 from tests.automation.tables import cases
 from tests.service.clients import Client
@@ -122,6 +123,17 @@ async def test_trigger_delivers_a_reference_from_before_a_switch_with_its_data(w
     (request,) = other_program.requests
     assert (delivered.status_code, request.body) == (200, json.loads(BLOCK))
     assert (expired.status_code, stored_data.EXPIRED in expired.text) == (410, True)
+
+
+@cases(("block", False), (CALL, True))
+def test_ingress_queues_a_large_custom_event_in_binary_mode(event_type, is_structured):
+    block = encode_block(generate_block(17, 300_000))
+    body = b'%b,"urgent":true,"data":%b}' % (HEAD.replace(b"block", event_type.encode()), block)
+
+    event = parse_sent_event([("content-type", STRUCTURED)], body)
+
+    assert (event.structured, event.body) == (is_structured, body if is_structured else block)
+    assert event.attributes == json.loads(HEAD + b"}") | {"type": event_type, "urgent": "true"}
 
 
 @cases(
