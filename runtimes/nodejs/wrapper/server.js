@@ -236,7 +236,7 @@ class Server {
 
   #serve(request) {
     const { method, url, headers, chunks, response, admission } = request;
-    const body = chunks.length === 1 ? chunks[0] : Buffer.concat(chunks);
+    const body = chunks.length === 1 ? chunks[0] : Buffer.concat(chunks.splice(0)); // the request keeps no second copy
     if (admission.verify) {
       this.#release(request);
       const rejection = admission.verify(body);

@@ -4,6 +4,8 @@ import contextlib
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from tests.runtimes.conftest import side_by_side
 from tests.runtimes.process import environment
 
@@ -34,8 +36,9 @@ def test_skips_invocation_abandoned_while_loop_blocked(run, name):
     assert [line for line in function.lines if line.startswith("begun")] == ["begun first", "begun last"]
 
 
-def test_watchdog_thread_on_mock_timers(functions):
-    command = [functions.runtime("nodejs").command[0], Path(__file__).with_name("watchdog.test.js")]
+@pytest.mark.parametrize("name", ["watchdog.test.js", "exact_json.test.js"])
+def test_modules_with_the_test_runner_of_nodejs(functions, name):
+    command = [functions.runtime("nodejs").command[0], Path(__file__).with_name(name)]
     done = subprocess.run(command, env=environment(), capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
 
