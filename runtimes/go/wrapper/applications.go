@@ -61,11 +61,10 @@ func adaptApplication(application http.Handler) function {
 		if c.exchange != nil {
 			return func() (any, error) { return nil, c.exchange.serve(application, c) }, nil
 		}
-		var data json.RawMessage
-		if err := json.Unmarshal(c.event.data, &data); err != nil {
-			return nil, notJSON(err)
+		if err := c.event.checkSyntax(); err != nil {
+			return nil, err
 		}
-		request, recorder := requestFromEvent(c.event, data), httptest.NewRecorder()
+		request, recorder := requestFromEvent(c.event, bytes.TrimSpace(c.event.data)), httptest.NewRecorder()
 		request.writer = recorder
 		return func() (any, error) {
 			if err := newExchange(request).serve(application, c); err != nil {

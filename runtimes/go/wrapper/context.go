@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/hex"
-	"encoding/json"
 	"math/rand/v2"
 	"net/http"
 	"strconv"
@@ -50,14 +49,11 @@ func (t trace) sampledID() string {
 
 // contextID returns the scheduler's contextId if the reply must contain it, or "" otherwise.
 func (c *invocation) contextID() string {
-	if !c.settings.reportContext || len(c.event.data) == 0 {
+	if !c.settings.reportContext {
 		return ""
 	}
-	var fields map[string]json.RawMessage
-	if json.Unmarshal(c.event.data, &fields) != nil {
-		return ""
-	}
-	return jsonString(fields["contextId"])
+	start, end := findMember(c.event.data, "contextId")
+	return jsonString(c.event.data[start:end])
 }
 
 type invocationKey struct{}

@@ -67,7 +67,8 @@ var byteOrderMark = []byte("\uFEFF")
 // event is a decoded request. attributes holds all context attributes as strings, including extensions.
 type event struct {
 	attributes map[string]string
-	// data is JSON, or `null` if there is none. It is not validated in binary mode. Binary data is a base64 string.
+	// data is JSON, or `null` if there is none. Binary data is a base64 string. So that it is read only once, its syntax
+	// is not checked until it is decoded for the handler.
 	data json.RawMessage
 	// content is non-JSON data as a string or []byte, or nil.
 	content any
@@ -244,15 +245,15 @@ func consistsOf(text, characters string) bool {
 
 // unwrap replaces the data of an invocation event with its payload, if it has one.
 func (e *event) unwrap() error {
-	if first := bytes.TrimLeft(e.data, " \t\r\n"); len(first) == 0 || first[0] != '{' {
+	payload, rest := cutMember(e.data, "payload")
+	if payload == nil {
 		return nil
 	}
 	var fields map[string]json.RawMessage
-	if err := json.Unmarshal(e.data, &fields); err != nil {
+	if err := json.Unmarshal(rest, &fields); err != nil {
 		return notJSON(err)
 	}
-	payload, wrapped := fields["payload"]
-	if !wrapped || e.isDirect() && len(fields) > 1 {
+	if e.isDirect() && len(fields) > 1 {
 		return nil
 	}
 	e.data = payload
@@ -338,14 +339,16 @@ func decodeStructured(body []byte) (*event, error) {
 	if !utf8.Valid(body) {
 		return nil, invalidEventf("the body is not JSON: it is not UTF-8")
 	}
+	data, rest := cutMember(body, "data")
 	var document map[string]json.RawMessage
-	if err := json.Unmarshal(body, &document); err != nil && len(body) > 0 && !json.Valid(body) {
+	if err := json.Unmarshal(rest, &document); err != nil && len(rest) > 0 && !json.Valid(rest) {
 		return nil, notJSON(err)
 	}
 	if document == nil {
 		return nil, invalidEventf("a structured event must be a JSON object")
 	}
-	data, encoded := popMember(document, "data"), popMember(document, "data_base64")
+	encoded := document["data_base64"]
+	delete(document, "data_base64")
 	attributes, err := stringifyAttributes(document)
 	if err == nil {
 		err = validateAttributes(attributes, "the attribute ")
@@ -354,9 +357,9 @@ func decodeStructured(body []byte) (*event, error) {
 	switch {
 	case err != nil:
 		return decoded, err
-	case data != nil && encoded != nil:
+	case hasValue(data) && hasValue(encoded):
 		return decoded, invalidEventf("data and data_base64 are mutually exclusive")
-	case encoded != nil:
+	case hasValue(encoded):
 		return decoded, decoded.setBase64Data(encoded)
 	case data != nil:
 		decoded.data = data
@@ -364,15 +367,8 @@ func decodeStructured(body []byte) (*event, error) {
 	return decoded, nil
 }
 
-// popMember removes a member and returns it. null counts as absent.
-func popMember(document map[string]json.RawMessage, name string) json.RawMessage {
-	value := document[name]
-	delete(document, name)
-	if string(value) == "null" {
-		return nil
-	}
-	return value
-}
+// hasValue reports whether a member is present and not null.
+func hasValue(member json.RawMessage) bool { return member != nil && string(member) != "null" }
 
 func stringifyAttributes(document map[string]json.RawMessage) (attributes map[string]string, err error) {
 	attributes = make(map[string]string, len(document))
@@ -439,9 +435,20 @@ func (e *event) setBase64Data(encoded json.RawMessage) error {
 
 // fromBase64 decodes a JSON string. Unlike the standard library, it rejects line breaks.
 func fromBase64(encoded json.RawMessage) (raw []byte, valid bool) {
-	base64Text := jsonString(encoded)
+	var base64Text string
+	if encoded[0] != '"' || json.Unmarshal(encoded, &base64Text) != nil {
+		return nil, false
+	}
 	raw, err := base64.StdEncoding.DecodeString(base64Text)
-	return raw, err == nil && encoded[0] == '"' && !strings.ContainsAny(base64Text, "\r\n")
+	return raw, err == nil && !strings.ContainsAny(base64Text, "\r\n")
+}
+
+// checkSyntax returns an *invalidEvent unless the event's data is JSON.
+func (e *event) checkSyntax() error {
+	if json.Valid(e.data) {
+		return nil
+	}
+	return notJSON(json.Unmarshal(e.data, new(any)))
 }
 
 func notJSON(err error) error {

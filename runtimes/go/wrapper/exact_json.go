@@ -4,12 +4,12 @@ package wrapper
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"reflect"
 	"regexp"
-	"strconv"
 	"strings"
 )
 
@@ -23,12 +23,15 @@ var escapes = regexp.MustCompile(`(?i)\\ud[89ab]..\\ud[c-f]..|(\\ud[89a-f]..)|\\
 
 // unmarshalExactly is like json.Unmarshal, but an `any` gets a json.Number for an integer that float64 cannot hold.
 func unmarshalExactly(data []byte, target any) error {
-	if !hasLongInteger(data) || !json.Valid(data) {
+	if !hasLongInteger(data) {
 		return errorOrReplacement(json.Unmarshal(data, target), data, target)
 	}
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.UseNumber()
 	err := decoder.Decode(target)
+	if isUnread := len(bytes.TrimLeft(data[decoder.InputOffset():], jsonSpace)) > 0; isUnread {
+		return cmp.Or(json.Unmarshal(data, new(any)), err) // it names the syntax error
+	}
 	if err == nil {
 		err = restoreFloats(reflect.ValueOf(target))
 	}
@@ -68,17 +71,14 @@ func restoreFloats(value reflect.Value) (err error) {
 		if !value.CanSet() || value.Kind() == reflect.Pointer {
 			return restoreFloats(value.Elem())
 		}
-		number, isNumber := value.Interface().(json.Number)
-		if !isNumber {
-			return restoreFloats(value.Elem())
+		if restored := restoreUntyped(value.Interface(), &err); restored != nil {
+			value.Set(reflect.ValueOf(restored))
 		}
-		float, err := strconv.ParseFloat(string(number), 64)
-		if isInteger(string(number)) && max(float, -float) > maxSafeInteger {
-			return nil
-		}
-		value.Set(reflect.ValueOf(float))
-		return err
 	case reflect.Map:
+		if value.Type() == mapType && value.CanInterface() {
+			restoreUntyped(value.Interface(), &err)
+			return err
+		}
 		item := reflect.New(value.Type().Elem()).Elem()
 		for entries := value.MapRange(); err == nil && entries.Next(); {
 			item.SetIterValue(entries)
@@ -97,6 +97,33 @@ func restoreFloats(value reflect.Value) (err error) {
 		}
 	}
 	return err
+}
+
+// restoreUntyped is restoreFloats for the content of an `any`, where reflection would take half as long as decoding. It
+// returns the float64 that replaces the value, or nil.
+func restoreUntyped(value any, err *error) any {
+	switch typed := value.(type) {
+	case json.Number:
+		float, rangeErr := typed.Float64()
+		if max(float, -float) > maxSafeInteger && isInteger(string(typed)) {
+			return nil
+		}
+		*err = cmp.Or(*err, rangeErr)
+		return float
+	case map[string]any:
+		for key, item := range typed {
+			if restored := restoreUntyped(item, err); restored != nil {
+				typed[key] = restored
+			}
+		}
+	case []any:
+		for index, item := range typed {
+			if restored := restoreUntyped(item, err); restored != nil {
+				typed[index] = restored
+			}
+		}
+	}
+	return nil
 }
 
 // errorOrReplacement returns err, or else an error if an unpaired surrogate has become U+FFFD in the target.

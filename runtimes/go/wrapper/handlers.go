@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -71,6 +72,11 @@ func adaptHandler(handler any, mixed bool) (function, error) {
 		decode = decodeFullEvent
 	}
 	return func(c *invocation) (func() (any, error), error) {
+		if eventIndex < 0 {
+			if err := c.event.checkSyntax(); err != nil {
+				return nil, err
+			}
+		}
 		arguments := make([]reflect.Value, typ.NumIn())
 		for index := range arguments {
 			if index != eventIndex {
@@ -166,23 +172,16 @@ func decodeData(event *event, target any) error {
 }
 
 func decodeFullEvent(event *event, target any) error {
-	if !json.Valid(event.data) {
-		return invalidEventf("the body is not JSON")
-	}
-	document := make(map[string]any, len(event.attributes)+1)
-	for name, value := range event.attributes {
-		document[name] = value
+	if err := event.checkSyntax(); err != nil { // otherwise the data could add attributes
+		return err
 	}
 	name := "data"
 	if _, isBytes := event.content.([]byte); isBytes && isUnmarshalerEvent(reflect.TypeOf(target).Elem()) {
 		name = "data_base64"
 	}
-	document[name] = event.data
-	raw, err := json.Marshal(document)
-	if err == nil {
-		err = unmarshalExactly(raw, target)
-	}
-	if err != nil {
+	attributes, _ := json.Marshal(event.attributes) // cannot fail for strings
+	document := slices.Concat(attributes[:len(attributes)-1], []byte(`,"`+name+`":`), event.data, []byte("}"))
+	if err := unmarshalExactly(document, target); err != nil {
 		return &mismatch{err}
 	}
 	return nil

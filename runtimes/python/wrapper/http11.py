@@ -231,7 +231,7 @@ class _FixedBody:
     def take(self, buffer: bytearray) -> bytes | None:
         if len(buffer) < self._length:
             return None
-        body = bytes(buffer[: self._length])
+        body = bytes(memoryview(buffer)[: self._length])  # A slice of the buffer would be a further copy.
         del buffer[: self._length]
         return body
 

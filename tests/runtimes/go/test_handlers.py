@@ -58,6 +58,13 @@ def test_event_shaped_types_get_whole_event(taking, event):
     assert taking("sdk", event).send(similar).result == "network.notifi.acme"
 
 
+@pytest.mark.parametrize("takes", ["any", "nothing", "raw", "sdk"])
+def test_invalid_data_is_rejected_whatever_the_handler_takes(taking, takes):
+    for data in (b"[1,]", b"[12345678901234567890,]", b"[12345678901234567890] 1", b'1,"id":"other"'):
+        reply = taking(takes).request("POST", "/", data, EVENT)
+        assert (reply.status, reply.message[:20]) == (400, "the body is not JSON"), data
+
+
 def test_decode_error_or_panic_fails_only_invocation(taking):
     assert taking("list").send({"a": 1}).failure == INVALID
     for reply in (taking("broken").send({}), taking("broken").send({})):
