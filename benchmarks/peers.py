@@ -122,7 +122,12 @@ def ensure_installed(language: str, peer: Peer) -> Path:
     if not marker.exists() or marker.read_text() != source:
         shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True, exist_ok=True)
-    for name in (peer.maker, "answers", *(["web/python/parser"] if language == "python" else [])):
+    for name in (
+        peer.maker,
+        "answers",
+        "transfers",
+        *(["web/python/parser"] if language == "python" else []),
+    ):
         file = FUNCTIONS / f"{name}.{_SUFFIXES[language]}"
         if file.exists():
             shutil.copy(file, folder)
@@ -161,7 +166,7 @@ def _measure(runtime: runtimes.Runtime, log: IO[bytes], events: bool) -> dict[st
         return {"skipped": skipped}
     results: dict[str, Any] = {"skipped": skipped}
     if events:
-        wrapper = runtimes.prepare_wrapper(runtime, log, None, **_CONTAINER)
+        wrapper = runtimes.prepare_wrapper(runtime, log, None, **CONTAINER)
         results |= _measure_events({"wrapper": wrapper, **sides}, CPU_TARGETS[runtime.language])
     return results | _measure_requests(runtime, web, log)
 
@@ -173,7 +178,7 @@ def _measure_requests(
     code, wrappers = FUNCTIONS / "web" / runtime.language, {}
     for interface, name in _INTERFACES[runtime.language].items():
         public = {"HANDLER": f"web:parser.{name}", "FUNCTION_PUBLIC_URL": "https://acme-p1.fn.example.com"}
-        wrappers[interface] = runtimes.prepare_wrapper(runtime, log, code, **_CONTAINER, **public)
+        wrappers[interface] = runtimes.prepare_wrapper(runtime, log, code, **CONTAINER, **public)
     calls = turns.measure_calls({**wrappers, **peers}, 1, ROUNDS, turns.PAGE)
     others = {name: calls[name].cpu_us for name in peers}
     return {
@@ -192,10 +197,10 @@ _INTERFACES = {
 """The names of the web functions in frameworks/web, by interface."""
 
 
-_CONTAINER = {"NODE_OPTIONS": "--max-semi-space-size=1"}
+CONTAINER = {"NODE_OPTIONS": "--max-semi-space-size=1"}
 """The value that Node.js selects in a container of 512 MiB, the default size of a function."""
 _ENVIRONMENT = {
-    **_CONTAINER,
+    **CONTAINER,
     "K_SERVICE": "lambda-acme-p1",  # as Knative Serving sets it
     "FUNCTION_TARGET": "handle",
     "FUNC_PORT": "{port}",

@@ -48,7 +48,7 @@ def _measure(runtime: Runtime, work: Path) -> dict[str, Any]:
     if runtime.missing():
         return {"skipped": runtime.missing()}
     with turns.log_pipe() as log:
-        bare = _prepare_bare_server(runtime, work)
+        bare = prepare_bare_program(runtime, "server", work)
         sides = {
             "bare": starter(bare, work, log),
             "least": starter(bare, work, log, ANSWER="least"),
@@ -92,13 +92,13 @@ def _measure_cold_starts(sides: Mapping[str, turns.Start], target_ms: float) -> 
     }
 
 
-def _prepare_bare_server(runtime: Runtime, work: Path) -> tuple[str, ...]:
-    """Return the command of the baseline server, and compile it first if necessary."""
+def prepare_bare_program(runtime: Runtime, name: str, work: Path) -> tuple[str, ...]:
+    """Return the command of a baseline in BARE, and compile it first if necessary."""
     if isinstance(runtime, Interpreted):
         suffix = "py" if runtime.language == "python" else "js"
-        return (runtime.command[0], str(BARE / f"server.{suffix}"))
-    program = work / "bare-go"
-    command = ["go", "build", "-trimpath", "-o", str(program), str(BARE / "server.go")]
+        return (runtime.command[0], str(BARE / f"{name}.{suffix}"))
+    program = work / f"bare-{name}"
+    command = ["go", "build", "-trimpath", "-o", str(program), str(BARE / f"{name}.go")]
     subprocess.run(command, cwd=work, check=True, env={**os.environ, "CGO_ENABLED": "0"})
     return (str(program),)
 

@@ -6,6 +6,7 @@ import ssl
 import sys
 from typing import Any
 
+import transfers
 from celery import Celery
 
 app = Celery(broker=os.environ["RABBITMQ_URL"], backend="rpc://")
@@ -25,10 +26,18 @@ def parse(event: dict[str, Any]) -> dict[str, Any]:
     return {"block": event["block"], "eventEntries": event["logs"][:1]}
 
 
+@app.task(name="sum_transfers")
+def sum_transfers(block: dict[str, Any]) -> Any:
+    return transfers.handler(block)
+
+
 if __name__ == "__main__":
     # One producer, and no description of the arguments for the log, are the cheapest way to send tasks.
     options = {"producer": app.producer_pool.acquire(), "argsrepr": "()"} if "--tuned" in sys.argv else {}
     for block in map(json.loads, sys.stdin):
-        for result in [parse.apply_async((block,), **options) for _ in range(int(sys.argv[1]))]:
-            assert result.get(timeout=120)["block"] == block["block"]
-        print("done", flush=True)
+        is_real = "receipts" in block
+        task = sum_transfers if is_real else parse
+        pending = [task.apply_async((block,), **options) for _ in range(int(sys.argv[1]))]
+        results = [each.get(timeout=120) for each in pending]
+        assert is_real or all(result["block"] == block["block"] for result in results)
+        print(json.dumps(results if is_real else []), flush=True)

@@ -1,7 +1,9 @@
 """Measures blocks from `Client.publish` through tenants' parsers to the signed callback, beside Celery.
 
 The part `pods` has real pods. The part `fleet` has 1,000 tenants, with a stand-in for their pods.
-It exits with 1 if a figure misses its target. Needs Linux and `rabbitmq-server`.
+The part `blocks` has real blocks of several MB, and `runtimes` is only its comparison of the runtimes.
+It exits with 1 if a figure misses its target. Needs Linux and `rabbitmq-server`; real blocks also need
+`node` and `go`.
 """
 
 import contextlib
@@ -11,16 +13,16 @@ import sys
 import tempfile
 import time
 from argparse import Namespace
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import uvloop
 
 from automation.logs.log_collector import FLUSH_SECONDS
 from benchmarks.delivery.load import repeat
 from benchmarks.measure import Measured, options, percentiles, publish
-from benchmarks.parsers import fleet
+from benchmarks.parsers import block_reading, fleet, memory, real_blocks
 from benchmarks.parsers.backend import SMALL_BYTES, Block
 from benchmarks.parsers.best_celery import compare_with_best_celery
 from benchmarks.parsers.celery_peer import TUNED, USUAL, Celery, start_celery
@@ -35,7 +37,7 @@ from benchmarks.parsers.environment import (
 )
 from benchmarks.parsers.soak import REPORT_SECONDS, soak
 from benchmarks.peers import PeerUnavailable
-from components.manifests.rabbitmq_cluster import SIZES
+from components.manifests.rabbitmq_cluster import SIZES, Size
 from tests.rabbitmq.conftest import SERVER, Rabbit, serving
 
 MAXIMA: Final = {
@@ -53,10 +55,13 @@ MAXIMA: Final = {
     "rejected_blocks_at_1000": 0,
     "remaining_outcome_queues_at_1000": 0,
     "peak_memory_to_limit": 0.8,
+    **real_blocks.MAXIMA,
+    **block_reading.MAXIMA,
 }
 MINIMA: Final = {"concurrent_callbacks": 40}
-_PODS, _FLEET = "pods", "fleet"
+_PODS, _FLEET, _BLOCKS, _RUNTIMES = "pods", "fleet", "blocks", "runtimes"
 _LARGE_BYTES: Final = 60_000
+_MAX_BLOCK_BYTES: Final = 10_000_000
 _FAULTY_TENANTS: Final = 5
 """The number of broken parsers, and also of the tenants whose results are refused."""
 _ROUNDS: Final = 3
@@ -174,37 +179,56 @@ async def measure_pods(rabbit: Rabbit, folder: Path, args: Namespace) -> Measure
 
 
 def run_part(part: str, args: Namespace) -> Measured:
-    """Measure one part on a RabbitMQ of its own."""
+    """Measure one part."""
+    if part == _PODS:
+        return _run_on_rabbitmq(SIZES["dev"], measure_pods, args)
+    if part == _FLEET:
+        return _run_on_rabbitmq(memory.SIZE, fleet.measure, args.block_seconds, args.soak_seconds)
+    results = block_reading.measure(args.block_bytes)
+    if part == _BLOCKS:
+        for step in (real_blocks.measure_beside_celery, real_blocks.measure_fan_out):
+            results |= _run_on_rabbitmq(memory.SIZE, step, args.block_bytes, args.blocks)
+    return results
+
+
+def _run_on_rabbitmq(
+    size: Size, step: Callable[..., Coroutine[Any, Any, Measured]], *arguments: Any
+) -> Measured:
+    """Call a step with a RabbitMQ and a folder of its own, and with these further arguments."""
     with tempfile.TemporaryDirectory(prefix="bench-parsers-") as name:
         (home := Path(name) / "rabbitmq").mkdir()
-        size = fleet.SIZE if part == _FLEET else SIZES["dev"]
         with serving(home, _RABBITMQ_STATISTICS_MS, size) as rabbit:
-            if part == _FLEET:
-                return uvloop.run(fleet.measure(rabbit, Path(name), args.block_seconds, args.soak_seconds))
-            try:
-                return uvloop.run(measure_pods(rabbit, Path(name), args))
-            except PeerUnavailable as error:
-                sys.exit(f"cannot install Celery: {error}")
+            return uvloop.run(step(rabbit, Path(name), *arguments))
 
 
 def main() -> None:
     """Run the benchmark, and publish its results."""
     args = options(
         __doc__,
-        (_PODS, _FLEET),
+        (_PODS, _FLEET, _BLOCKS, _RUNTIMES),
         parsers=(100, f"tenants in the part {_PODS}, each with one parser"),
         block_seconds=(12, f"interval between blocks in the part {_FLEET}"),
+        block_bytes=(2_000_000, "size of a real block"),
+        blocks=(12, "real blocks for each figure of CPU time; twice as many for memory"),
         soak_seconds=(int(os.environ.get("SOAK_SECONDS", "0")), "length of a stream that reports memory"),
     )
     if args.parsers <= 2 * _FAULTY_TENANTS or args.soak_seconds < 0:
         sys.exit(f"--parsers must be above {2 * _FAULTY_TENANTS}, and --soak-seconds must not be negative")
     if not 1 <= args.block_seconds <= REPORT_SECONDS:
         sys.exit(f"--block-seconds is {args.block_seconds}; allowed: 1 to {REPORT_SECONDS}")
+    if args.blocks < 1 or not real_blocks.SMALL_BYTES < args.block_bytes <= _MAX_BLOCK_BYTES:
+        sys.exit(
+            f"--blocks is {args.blocks}, and --block-bytes is {args.block_bytes}; allowed: at least 1, and "
+            f"{real_blocks.SMALL_BYTES + 1} to {_MAX_BLOCK_BYTES}"
+        )
     if not SERVER:
         sys.exit("rabbitmq-server is not on the PATH; install it from conda-forge or Debian")
     results = Measured()
-    for part in args.only or (_PODS, _FLEET):
-        results |= run_part(part, args)
+    for part in args.only or (_PODS, _FLEET, *(() if args.soak_seconds else [_BLOCKS])):
+        try:
+            results |= run_part(part, args)
+        except PeerUnavailable as error:
+            sys.exit(f"cannot install Celery: {error}")
     targets = {name: f"<= {limit}" for name, limit in MAXIMA.items()}
     targets |= {name: f">= {limit}" for name, limit in MINIMA.items()}
     publish("parsers_soak" if args.soak_seconds else "parsers", results, targets)

@@ -53,6 +53,10 @@ class Block:
     """How many failures of each tenant have left a dead letter."""
     refused: set[str] = field(default_factory=set)
     """The tenants whose outcome the backend has refused."""
+    result: Any = None
+    """What each parser must return, if that is known."""
+    wrong: set[str] = field(default_factory=set)
+    """The tenants with an outcome that lacks that result."""
 
     @property
     def missing(self) -> frozenset[str]:
@@ -91,9 +95,18 @@ class Backend:
     async def publish(self, client: Client, size_bytes: int = SMALL_BYTES, **fields: Any) -> Block:
         """Publish a block to all tenants. Raises ClientError."""
         data = build_block(size_bytes, **fields)
-        block = self.blocks[data["block"]] = Block()
+        return await self._publish(client, BLOCK_TYPE, data["block"], data, Block())
+
+    async def publish_data(self, client: Client, event_type: str, data: Any, result: Any) -> Block:
+        """Publish data for which each subscriber must return this result. Raises ClientError."""
+        return await self._publish(client, event_type, uuid.uuid4().hex, data, Block(result=result))
+
+    async def _publish(
+        self, client: Client, event_type: str, event_id: str, data: Any, block: Block
+    ) -> Block:
+        self.blocks[event_id] = block
         event = await asyncio.to_thread(
-            client.publish, BLOCK_TYPE, data, tenant=None, source=SOURCE, id=data["block"]
+            client.publish, event_type, data, tenant=None, source=SOURCE, id=event_id
         )
         block.tenants = frozenset(name.partition("/")[0] for name in event.subscribers)
         return block
@@ -149,6 +162,8 @@ class Backend:
         self._active_callbacks -= 1
         self.duplicates += tenant in block.latencies
         block.latencies.setdefault(tenant, time.monotonic() - block.sent_at)
+        if block.result is not None and outcome.get("result") != block.result:
+            block.wrong.add(tenant)
         if outcome.get("eventDiscarded"):
             block.discarded.add(tenant)
         if outcome["error"]:

@@ -34,16 +34,22 @@ class Celery:
 
     worker: Process
     client: Process
+    parsers: int
 
     async def stream(self, blocks: int, size_bytes: int) -> None:
         """Send at most a block a second, and wait for its results."""
+        for _ in range(blocks):
+            await self.send(json.dumps(build_block(size_bytes)).encode())
+
+    async def send(self, block: bytes) -> Any:
+        """Return a real block's results, or else an empty list, after at least a second."""
         assert self.client.stdin
         assert self.client.stdout
-        for _ in range(blocks):
-            self.client.stdin.write(json.dumps(build_block(size_bytes)).encode() + b"\n")
-            line, _ = await asyncio.gather(self.client.stdout.readline(), asyncio.sleep(1))
-            if not line:
-                raise RuntimeError("Celery's client has exited")
+        self.client.stdin.write(block + b"\n")
+        line, _ = await asyncio.gather(self.client.stdout.readline(), asyncio.sleep(1))
+        if not line:
+            raise RuntimeError("Celery's client has exited")
+        return json.loads(line)
 
     def list_processes(self) -> dict[str, list[int]]:
         """Return the process IDs of each role."""
@@ -63,7 +69,7 @@ async def start_celery(setup: Setup, parsers: int, variant: str) -> AsyncIterato
             _run(python, *worker_arguments, stdout=DEVNULL, **options) as worker,
             _run(python, *client_arguments, stdin=PIPE, stdout=PIPE, **options) as client,
         ):
-            yield Celery(worker, client)
+            yield Celery(worker, client, parsers)
 
 
 @contextlib.asynccontextmanager

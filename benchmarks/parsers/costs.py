@@ -30,13 +30,15 @@ def read_cpu_seconds(processes: Processes) -> dict[str, float]:
     return seconds
 
 
-async def measure_idle_cores(processes: Processes) -> dict[str, float]:
-    """Return what each role uses at rest."""
-    await asyncio.sleep(STORE_SECONDS)  # Otherwise, storing the last histories would count as time at rest.
+async def measure_idle_cores(
+    processes: Processes, settle_seconds: float = STORE_SECONDS, rest_seconds: float = _REST_SECONDS
+) -> dict[str, float]:
+    """Return what each role uses at rest. By default, it first waits until the last histories are stored."""
+    await asyncio.sleep(settle_seconds)
     before = read_cpu_seconds(processes)
-    await asyncio.sleep(_REST_SECONDS)
+    await asyncio.sleep(rest_seconds)
     after = read_cpu_seconds(processes)
-    return {role: (after[role] - before[role]) / _REST_SECONDS for role in after}
+    return {role: (after[role] - before[role]) / rest_seconds for role in after}
 
 
 async def measure_cpu_ms(

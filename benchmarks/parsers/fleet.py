@@ -2,9 +2,8 @@
 
 import asyncio
 import json
-import re
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
@@ -22,15 +21,12 @@ from benchmarks.parsers.environment import (
     Environment,
     start_environment,
 )
+from benchmarks.parsers.memory import SIZE, compare_with_limits, read_peak_mib
 from benchmarks.parsers.soak import soak
 from benchmarks.parsers.stand_in import TENANTS
-from components.manifests import consumer, dead_letters
-from components.manifests.rabbitmq_cluster import SIZES
 from components.manifests.rabbitmq_topology import BACKLOG_INFIX, TENANT_OUTCOMES
-from components.settings.environment_defaults import CAPACITIES
 from tests.rabbitmq.conftest import Rabbit
 
-SIZE: Final = SIZES["prd"]
 _SMALL_TENANTS: Final = 100
 _OUTAGE_SECONDS: Final = 600
 _RECOVERY_SECONDS: Final = 1800
@@ -42,12 +38,6 @@ _LARGE_ENTRIES: Final = 400
 """The entries in a result of about 60 kB."""
 _MAX_LARGE_BLOCKS: Final = 100
 _OUR_ROLES: Final = (CONTROL_PLANE, BACKGROUND, CONSUMER, DEAD_LETTERS, RABBITMQ, BACKEND)
-_LIMITS_MIB: Final = {
-    **dict.fromkeys((CONTROL_PLANE, BACKGROUND), CAPACITIES["prd"].service.memory_limits),
-    CONSUMER: consumer.COMPUTE.memory_limits,
-    DEAD_LETTERS: dead_letters.COMPUTE.memory_limits,
-    RABBITMQ: 1024 * int(SIZE.limits[1].removesuffix("Gi")),
-}
 
 
 async def measure(rabbit: Rabbit, folder: Path, block_seconds: float, soak_seconds: int) -> Measured:
@@ -62,7 +52,7 @@ async def measure(rabbit: Rabbit, folder: Path, block_seconds: float, soak_secon
         stream["queues"] = await asyncio.to_thread(_count_backlog_queues, fleet)
         rejected_blocks = fleet.backend.count_rejected()
         full_room = await _measure_full_room(fleet)
-        blocks, peaks = fleet.backend.blocks.values(), _read_peak_mib(fleet.list_processes())
+        blocks, peaks = fleet.backend.blocks.values(), read_peak_mib(fleet)
     return {
         "block_seconds_at_1000": block_seconds,
         "stand_in_at_100": small,
@@ -76,7 +66,7 @@ async def measure(rabbit: Rabbit, folder: Path, block_seconds: float, soak_secon
         "lost_results_at_1000": sum(len(block.missing | block.errors.keys()) for block in blocks),
         "rejected_blocks_at_1000": rejected_blocks,
         "peak_memory_mib": peaks,
-        "peak_memory_to_limit": round(max(peaks[role] / limit for role, limit in _LIMITS_MIB.items()), 2),
+        "peak_memory_to_limit": compare_with_limits(peaks),
     }
 
 
@@ -113,7 +103,7 @@ async def _measure_outage(fleet: Environment) -> Measured:
     async def send() -> None:
         blocks.extend(await backend.stream(fleet.client, backend.block_seconds))
         queue_counts.append(await asyncio.to_thread(_count_backlog_queues, fleet))
-        pending, peaks = sum(len(block.missing) for block in blocks), _read_peak_mib(fleet.list_processes())
+        pending, peaks = sum(len(block.missing) for block in blocks), read_peak_mib(fleet)
         print(json.dumps({"pending": pending, "queues": queue_counts[-1], "peak_mib": peaks}), flush=True)
 
     print(f"failing all callbacks for {_OUTAGE_SECONDS} seconds", flush=True)
@@ -139,7 +129,7 @@ async def _measure_full_room(fleet: Environment) -> Measured:
         assert len(blocks) < _MAX_LARGE_BLOCKS, "the platform accepts more than it has room for"
         blocks += await backend.stream(fleet.client, backend.block_seconds, entries=_LARGE_ENTRIES)
         print(
-            json.dumps({"blocks": len(blocks), "peak_mib": _read_peak_mib(fleet.list_processes())}),
+            json.dumps({"blocks": len(blocks), "peak_mib": read_peak_mib(fleet)}),
             flush=True,
         )
     backend.refused_tenants, ended_at = (), time.monotonic()
@@ -153,13 +143,3 @@ async def _measure_full_room(fleet: Environment) -> Measured:
 def _count_backlog_queues(fleet: Environment, subscriber_prefix: str = "") -> int:
     queues = fleet.setup.rabbit.call("GET", f"queues/{fleet.vhost}?disable_stats=true&columns=name")
     return sum(f"{BACKLOG_INFIX}of-{subscriber_prefix}" in queue["name"] for queue in queues)
-
-
-def _read_peak_mib(processes: Mapping[str, Sequence[int]]) -> dict[str, int]:
-    """Return the highest resident memory of each program so far, which samples could miss."""
-
-    def read_kib(pid: int) -> int:
-        match = re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())
-        return int(match[1]) if match else 0
-
-    return {role: sum(map(read_kib, processes[role])) // 1024 for role in _LIMITS_MIB}

@@ -21,6 +21,7 @@ import aiohttp
 import uvloop
 from aiohttp import web
 
+from benchmarks.frameworks import transfers
 from components.manifests import invocation_records
 from local.emulator import platform
 from local.emulator.addresses import REGISTRY, Addresses
@@ -34,7 +35,7 @@ from local.emulator.objects import Json, key, label, timestamp
 from local.emulator.serving.gateway import Gateway
 from local.emulator.serving.manifests import SERVICE_LABEL
 from runtimes.python.wrapper import events, replies
-from runtimes.python.wrapper.call_failures import Outcome
+from runtimes.python.wrapper.call_failures import Outcome, timed_out
 from runtimes.python.wrapper.context import Context, Trace
 from runtimes.python.wrapper.http11 import Request
 from runtimes.python.wrapper.kept_calls import InvocationRecorder, RecordingSettings
@@ -42,10 +43,16 @@ from runtimes.python.wrapper.records import BATCH_SECONDS, RecordSender, _Batch
 from runtimes.python.wrapper.settings import Settings
 
 TENANTS: Final = tuple(f"c{number:03}" for number in range(1000))
+HANGING: Final = "hanging"
+"""The name of functions that respond only with a timeout."""
+_REAL_BLOCK_START: Final = b'{"number":'
+"""How the body of a real block in binary mode begins."""
 _MAX_LOG_LINES: Final = 600
 _DURATION_MS: Final = 0.1
 _pods: dict[str, "StandInPod"] = {}
 """By the name of their Knative Service."""
+_real_blocks: dict[bytes, bytes] = {}
+"""One copy of each, because the copies of hanging pods would take several GB."""
 
 
 class _Recorder(InvocationRecorder):
@@ -111,9 +118,10 @@ class StandInPod:
     def release(self) -> None:
         """See PodWorker."""
 
-    def invoke(self, request: Request) -> web.Response:
-        """Respond as the benchmark's parser does."""
-        call = events.decode(request.headers, request.body, new_id=events.new_id)
+    async def invoke(self, request: Request) -> web.Response:
+        """Respond as the benchmark's parsers do."""
+        is_real_block = request.body.startswith(_REAL_BLOCK_START)
+        call = events.decode(request.headers, b"" if is_real_block else request.body, new_id=events.new_id)
         correlation_id = call.envelope.extensions.get("correlationid") or call.correlation_id
         context = Context(
             self._settings,
@@ -123,15 +131,19 @@ class StandInPod:
             metadata=call.metadata,
             cold_start=False,
         )
-        entries = call.data["logs"][:1] * call.data.get("entries", 1)
-        result = json.dumps({"block": call.data["block"], "eventEntries": entries})
-        outcome = Outcome(result, None, _DURATION_MS / 1000)
+        if self._settings.parser_id == HANGING:
+            await asyncio.sleep(seconds := self._settings.timeout_seconds)
+            outcome = Outcome(None, timed_out(seconds), seconds)
+        else:
+            result = _parse_real_block(request.body) if is_real_block else _handle_block(call.data)
+            outcome = Outcome(result, None, _DURATION_MS / 1000)
         self._sender.recorder.add(request, call.data, context, outcome)
-        self._sender.add(context, _DURATION_MS, None)
+        self._sender.add(context, outcome.duration_seconds * 1000, outcome.failure)
         self._sender.has_records.set()
         self._log(context)
         reply = replies.build_reply(context, outcome, memory_used_mb=20, debug=False, is_application=False)
-        return web.Response(body=reply.body, headers=dict(line.split(": ", 1) for line in reply.headers))
+        headers = dict(line.split(": ", 1) for line in reply.headers)
+        return web.Response(status=reply.status, body=reply.body, headers=headers)
 
     def read_log(self, since: str) -> str:
         """Return the lines from an RFC 3339 time on, each with its timestamp."""
@@ -159,13 +171,27 @@ class StandInPod:
         self._lines.append(f"{now} {json.dumps(entry, separators=(',', ':'))}\n")
 
 
+def _handle_block(data: Any) -> str:
+    if "receipts" in data:
+        return json.dumps(transfers.handler(data))
+    return json.dumps({"block": data["block"], "eventEntries": data["logs"][:1] * data.get("entries", 1)})
+
+
+@cache  # Parsing the same bytes for each of hundreds of pods would take minutes.
+def _parse_real_block(body: bytes) -> str:
+    return _handle_block(json.loads(body))
+
+
 async def _respond(gateway: Gateway, request: web.BaseRequest) -> web.Response:
     if not (pod := _pods.get(request.host.partition(".")[0])):
         return web.Response(status=404)
     if request.method != "POST":
         return web.Response()
     headers = {name.lower(): value for name, value in request.headers.items()}
-    return pod.invoke(Request("POST", request.path, headers, await request.read(), keep_alive=True))
+    body = await request.content.read()  # `request.read` has a size limit.
+    if body.startswith(_REAL_BLOCK_START):
+        body = _real_blocks.setdefault(body, body)
+    return await pod.invoke(Request("POST", request.path, headers, body, keep_alive=True))
 
 
 async def _send_log(logs: PodLogs, request: web.BaseRequest, pod: Json, source: Any) -> web.Response:
