@@ -143,7 +143,7 @@ class CloudEventHandler:
                 self._quota.charge(_charged_tenant(context.tenant, events), len(batch))
             return await self._handle_batch(batch, context)
         try:
-            incoming = await large_payloads.run(len(body), read, pairs, body, context)
+            incoming = await _read_event(pairs, body, context)
         except InvalidEvent:
             # In binary mode the IDs are available even if the body is invalid.
             context.add_ids(header_attributes(dict(pairs)))
@@ -311,6 +311,26 @@ class CloudEventHandler:
             text = await large_payloads.run(len(reply.answer.body), _format_function_response, reply.answer)
             return _Result(reply.answer.status, text)
         return _make_result(_status(reply), reply_body(event.meta, reply, context.trace_id))
+
+
+async def _read_event(headers: list[tuple[str, str]], body: bytes, context: RequestContext) -> IncomingEvent:
+    """Parse a message. A worker process does not send back data that this process has as the body."""
+    incoming, is_body = await large_payloads.run(len(body), _read_without_body, headers, body, context)
+    return _with_data(incoming, body) if is_body else incoming
+
+
+def _read_without_body(
+    headers: list[tuple[str, str]], body: bytes, context: RequestContext
+) -> tuple[IncomingEvent, bool]:
+    incoming = read(headers, body, context)
+    is_body = isinstance(incoming.event, CustomEvent) and incoming.event.content.data == body
+    return _with_data(incoming, b"") if is_body else incoming, is_body
+
+
+def _with_data(incoming: IncomingEvent, data: bytes) -> IncomingEvent:
+    event = incoming.event
+    assert isinstance(event, CustomEvent)
+    return replace(incoming, event=replace(event, content=event.content._replace(data=data)))
 
 
 def _make_result(status: int, body: Mapping[str, object], retry_after: float | None = None) -> _Result:
