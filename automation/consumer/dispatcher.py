@@ -126,7 +126,9 @@ class Dispatcher:
         config, queues = self._replica.config, self._queues
         for queue in (queues.internal, queues.readers, queues.leader, *queues.retries, queues.postponed):
             await queues.declare(connection, queue)
-        self._deliveries.replicas = 1 + await self._count_replicas(connection)
+        readers = await self._count_consumers(connection, queues.readers)
+        others = await self._count_consumers(connection, queues.internal)
+        self._deliveries.replicas, self.do_all_read_stored_data = 1 + others, readers >= others
         await self._subscribe(connection, queues.notices, self._on_backlogs)
         await self._subscribe(connection, queues.lost_outcomes, self._on_lost_outcomes)
         await self._subscribe(connection, queues.failed_callbacks, self._replica.outcomes.read_announcement)
@@ -134,11 +136,11 @@ class Dispatcher:
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(self._first_count.wait(), _FIRST_COUNT_SECONDS)
         self._first_count.set()  # A reconnection does not wait again.
-        for queue in (queues.leader, queues.internal, *([] if config.is_draining else [queues.events])):
+        # A replica counts as a reader only after it counts as a replica, so it never stands for an older one.
+        events = [] if config.is_draining else [queues.events]
+        for queue in (queues.leader, queues.internal, queues.readers, *events):
             prefetch = config.prefetch + (_DIRECTORY_PREFETCH if queue == queues.leader else 0)
             await connection.consume(queue, prefetch, partial(self._on_message, connection, queue))
-        await connection.consume(queues.readers, 1, lambda tag, _: connection.acknowledge(tag))
-        await self._check_replicas(connection)
         logger.info("consuming events from %s", config.queue)
         self.consuming = True
 
@@ -192,14 +194,15 @@ class Dispatcher:
                 await self._replica.publisher.publish(messages.notice_message(body), exchange)
 
     async def _check_replicas(self, connection: AmqpConnection) -> None:
-        readers = (await self._queues.declare(connection, self._queues.readers)).consumer_count
+        readers = await self._count_consumers(connection, self._queues.readers)
+        replicas = await self._count_consumers(connection, self._queues.internal)
         # RabbitMQ reports 0 if a queue does not respond in time.
-        self._deliveries.replicas = await self._count_replicas(connection) or self.replicas
-        if readers:
-            self.do_all_read_stored_data = readers >= self.replicas
+        self._deliveries.replicas = replicas or self.replicas
+        if readers and replicas:
+            self.do_all_read_stored_data = readers >= replicas
 
-    async def _count_replicas(self, connection: AmqpConnection) -> int:
-        return int((await self._queues.declare(connection, self._queues.internal)).consumer_count)
+    async def _count_consumers(self, connection: AmqpConnection, queue: str) -> int:
+        return int((await self._queues.declare(connection, queue)).consumer_count)
 
     async def _has_waiting_events(self, connection: AmqpConnection) -> bool:
         queues = [self._queues.internal, *([] if self._replica.config.is_draining else [self._queues.events])]

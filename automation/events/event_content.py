@@ -10,6 +10,7 @@ import json
 import re
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
+from urllib.parse import quote
 
 from automation.errors import InvalidEvent
 from automation.events import event_rules
@@ -22,9 +23,9 @@ DATA: Final = "data"
 _DATA_BASE64: Final = "data_base64"
 _DATA_TYPE: Final = "datacontenttype"
 _SMALL_DATA_BYTES: Final = 8 * 1024
-_MAX_HEADER_BYTES: Final = 4 * 1024
-_MAX_HEADERS: Final = 50
-"""Gateways limit headers. Envoy allows 100, with 60 KiB, and percent-encoding can triple an attribute."""
+_MAX_HEADER_BYTES: Final = 32 * 1024
+_MAX_HEADERS: Final = 64
+"""Gateways limit headers. Envoy allows 100, with 60 KiB, and the platform and Knative add some."""
 _NAME: Final = re.compile("[a-z0-9]+")
 """Other names are not valid in a header, or could stand for another attribute there."""
 
@@ -95,11 +96,12 @@ def to_header_attributes(attributes: Mapping[str, Any]) -> dict[str, str]:
 
 def _fit_into_headers(attributes: Mapping[str, Any], may_escape: bool) -> bool:
     values = "".join(str(value) for name, value in attributes.items() if name != _DATA_TYPE)
+    escaped = quote(values, safe=UNQUOTED, errors="replace")
     return (
         len(attributes) <= _MAX_HEADERS
-        and len("".join((*attributes, values)).encode(errors="replace")) <= _MAX_HEADER_BYTES
+        and sum(map(len, (*attributes, escaped))) <= _MAX_HEADER_BYTES
         and all(map(_NAME.fullmatch, attributes))
-        and (may_escape or set(values).issubset(UNQUOTED))
+        and (may_escape or escaped == values)
     )
 
 

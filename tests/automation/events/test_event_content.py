@@ -14,7 +14,7 @@ from automation.events.size_limits import MAX_DATA_BYTES
 from automation.invocations.start_events import TraceContext, start_events
 from runtimes.python.wrapper.events import decode
 from tests.automation.tables import cases
-from tests.support.blocks import generate_block
+from tests.support.blocks import CONTRACTS, generate_block
 
 ATTRIBUTES = {"specversion": "1.0", "id": 'é "17" 100%', "source": "chain", "type": "block", "dataref": "a b"}
 TRACE = TraceContext(correlation_id="c", traceparent=None, tracestate="")
@@ -38,8 +38,9 @@ def start(**members):
     xml=({"data": TEXT, "datacontenttype": "application/xml"}, TEXT, False),
     object_as_text=({"data": BLOCK, "datacontenttype": "text/plain"}, BLOCK, False),
     lone_surrogate=({"data": TEXT + "\ud800", "datacontenttype": "text/plain"}, TEXT + "\ud800", False),
-    large_attribute=({"data": BLOCK, "contracts": "x" * 5000}, BLOCK, False),
-    many_attributes=({"data": BLOCK, **{f"a{number}": 1 for number in range(60)}}, BLOCK, False),
+    contracts_of_a_block=({"data": BLOCK, "contracts": " ".join(CONTRACTS[:500])}, BLOCK, True),
+    large_attribute=({"data": BLOCK, "note": "é" * 6000}, BLOCK, False),
+    many_attributes=({"data": BLOCK, **{f"a{number}": 1 for number in range(70)}}, BLOCK, False),
 )
 def test_handler_gets_what_was_sent(members, expected, is_binary_mode):
     message = start(**members)
