@@ -41,6 +41,7 @@ IN_S3 = {
     "service": s3("GetObject", "code/*")
     | s3("GetObject PutObject DeleteObject", "contexts/build-context/* states/*")
     | s3("GetObject PutObject DeleteObject", "contexts/builds/* contexts/logs/* contexts/runs/*")
+    | s3("GetObject PutObject DeleteObject", "contexts/event-data/*")
     | s3("GetObject PutObject DeleteObject", "contexts/provenance/*")
     | s3("DeleteObject", "code/third-party/*")
     | s3("ListBucket", "code contexts states")

@@ -148,6 +148,7 @@ BROKER_ROUTES = {
     "POST /start-events",
     "POST /delivery/{third_party_id}/{parser_id}",
     "GET /delivery/{third_party_id}/{parser_id}",
+    "GET /event-data/{key}",
 }
 
 TOKENS = {"reader": "read", "operator": "read operate", "deployer": "read operate deploy"}

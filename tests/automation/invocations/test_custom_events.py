@@ -227,11 +227,12 @@ def parse_via_wrapper(headers, body):
     from_custom_event(),
 )
 def test_direct_and_wrapped_events_start_same_run(headers, body):
-    names = ("function", "waits", "payload", "is_bytes", "invocation_id", "correlation_id", "metadata")
+    names = ("function", "waits", "is_bytes", "invocation_id", "correlation_id", "metadata")
     fields = attrgetter(*names, "meta.id", "meta.source", "meta.type")
-    assert fields(to_invocation(parse_http_event(headers.items(), body), META)) == fields(
-        parse_via_wrapper(headers, body)
-    )
+    direct = to_invocation(parse_http_event(headers.items(), body), META)
+    wrapped = parse_via_wrapper(headers, body)
+    assert fields(direct) == fields(wrapped)
+    assert json.loads(direct.payload or "null") == json.loads(wrapped.payload or "null")
 
 
 @cases(
