@@ -1,17 +1,27 @@
 """How the event API passes on large custom events, and which of them it stores."""
 
 import json
+from dataclasses import replace
 from unittest.mock import AsyncMock
 
 import pytest
 
+from automation.consumer import messages
+from automation.dead_letters import views
+from automation.dead_letters.filters import Query
+from automation.errors import DependencyUnavailable
 from automation.events import stored_data
+from automation.events.event_content import Content
 from automation.events.http_binding import STRUCTURED
 from automation.events.model import FunctionId
 from automation.events.size_limits import MAX_API_BYTES, MAX_DATA_BYTES
+from automation.events.stored_data import Reference
 from automation.invocations.routing_decisions import MEDIA_TYPE, FanOut
+from automation.invocations.start_events import TraceContext, start_attributes
 from automation.invocations.subscribers import Subscription
 from components.settings.functions import FunctionSettings
+from kn_common.system import REAL
+from service.dead_letters.rest import replay_permission
 from service.events.sent_events import parse_sent_event
 from service.http import event_data, strict_json
 from tests.automation.tables import cases
@@ -23,6 +33,7 @@ from tests.support.tinyserver import Response
 
 BLOCK = encode_block(generate_block(17, 100_000, amounts="integers")).replace(b'"0x0"', b" 1.0 ")
 PARSER = FunctionId("acme", "parser")
+OUTAGE = DependencyUnavailable("the bucket is down")
 HEAD = b'{"specversion":"1.0","id":"17","source":"chain","type":"block"'
 
 
@@ -167,3 +178,35 @@ def test_only_the_events_own_data_counts(body, data):
 def test_rest_of_a_structured_event_stays_strict(body):
     with pytest.raises(strict_json.InvalidJson):
         event_data.parse_structured(body)
+
+
+@pytest.mark.parametrize("state", ["stored", "expired", "unavailable"])
+async def test_dead_letter_shows_its_data_or_why_not(state, make, other_program, terminal, monkeypatch):
+    world = make(console=True, holder="rights=deploy", dead_letters_url=other_program.url)
+    reference = Reference("1" * 10 + "-" + "0" * 32, len(BLOCK), "application/json")
+    if state == "stored":
+        world.parts.objects.put(stored_data.FOLDER + reference.key, BLOCK, "application/octet-stream")
+    if state == "unavailable":
+        monkeypatch.setattr(world.automation.stored_events, "read", AsyncMock(side_effect=OUTAGE))
+    attributes = json.loads(HEAD + b"}") | {"knativeerrorcode": "422"}
+    trace = TraceContext(correlation_id="c", traceparent=None, tracestate="")
+    content = Content(stored_data.CONTENT_TYPE, reference.encode())
+    message = messages.start_message(start_attributes(PARSER, attributes, trace), content, now := REAL.now())
+    letter = views.detail(message, info := views.describe(message, most_replays=3), now)
+    listed = {"letters": [info.document(now)], "count": 1, "total": 1, "next": None, "complete": True}
+    other_program.handler = lambda request: Response(200, letter if info.id in request.path else listed)
+
+    page = (await client_of(world).get(f"/console/dead-letters/{letter['id']}")).text
+    _, *output = await (await terminal(world))("dlq", "show", letter["id"])
+
+    shown = {"stored": json.loads(BLOCK)["hash"], "expired": "has expired", "unavailable": "cannot be read"}
+    for text in (page, "".join(output)):
+        assert (shown[state] in text, reference.key in text) == (True, False)
+    assert letter["size_bytes"] == len(BLOCK)
+    assert not Query(text=reference.key, count=1).selects(message, info, now)
+
+
+@cases((CALL, "operate"), ("block", "deploy"))
+def test_replay_of_a_reference_needs_the_permission_of_an_invocation(event_type, permission):
+    message = messages.start_message({}, Content(stored_data.CONTENT_TYPE, b"{}"), REAL.now())
+    assert replay_permission(replace(message, routing_key=event_type)) == permission
