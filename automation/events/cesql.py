@@ -11,6 +11,7 @@ are the characters that they process: a short expression could otherwise build a
 import re
 from collections.abc import Callable, Mapping
 from contextvars import ContextVar
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from automation.events.filter_inputs import SOURCE, UnknownAttribute, match_any_alias
@@ -61,6 +62,8 @@ _TOKENS: Final = re.compile(
     | (?P<sign>!=|<>|>=|<=|[-+*/%=<>(),])""",
     re.VERBOSE | re.DOTALL,
 )
+_SUBSTRING_PATTERN: Final = re.compile(r"%+([^%_\\]+)%+")
+_PROBE_LENGTH: Final = 8
 _KEYWORDS: Final = frozenset({"AND", "OR", "XOR", "NOT", "LIKE", "IN", "EXISTS"})
 _ZERO_VALUES: Final[Mapping[type, Value]] = {bool: False, int: 0, str: ""}
 """The zero value of each type."""
@@ -447,6 +450,8 @@ _ARITHMETIC: Final[Mapping[str, Callable[[Any, Any], Value]]] = {
 
 def _like(text: str) -> Callable[[str], bool]:
     """Return the test for a LIKE pattern. Each part that follows a `%` is tried at every position."""
+    if substring := _SUBSTRING_PATTERN.fullmatch(text):
+        return partial(_contains, substring[1])
     pattern, width = _like_pattern(text), max(map(len, re.split(r"(?<!\\)%", text)[1:]), default=0)
 
     def matches(value: str) -> bool:
@@ -454,6 +459,12 @@ def _like(text: str) -> Callable[[str], bool]:
         return pattern.fullmatch(value) is not None
 
     return matches
+
+
+def _contains(substring: str, value: str) -> bool:
+    """Only where the value has the substring's first characters can a search compare all of them."""
+    _spend(len(value) + value.count(substring[:_PROBE_LENGTH]) * _PROBE_LENGTH * len(substring))
+    return substring in value
 
 
 def _like_pattern(text: str) -> re.Pattern[str]:
