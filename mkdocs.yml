@@ -116,6 +116,7 @@ nav:
           - reference/secrets.md
           - reference/scaling.md
           - reference/custom-events.md
+          - reference/ordered-delivery.md
           - reference/schedules.md
           - reference/jobs.md
           - reference/durable-functions.md

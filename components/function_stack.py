@@ -42,6 +42,11 @@ def build_component(name: str, args: BuildArgs) -> Component:
 
 def function_component(name: str, args: FunctionArgs) -> Component:
     """Return the declaration of a FunctionComponent."""
+    if args.ordered and not args.number:
+        raise ValueError(
+            f"{name}: ordered needs a function that the control plane deploys; use the Function resource of "
+            "kn_lambda.pulumi, or remove ordered"
+        )
     account = kubernetes_resource(f"{name}-identity", manifests.service_account(args))
     config = kubernetes_resource(f"{name}-config", manifests.config_map(args))
     # Pods need the account and the configuration; the Trigger needs its subscriber.

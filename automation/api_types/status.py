@@ -43,6 +43,15 @@ class ConditionJson(TypedDict):
     line: str
 
 
+class BlockerJson(TypedDict):
+    """The event at which an ordered function has stopped."""
+
+    event_id: str
+    source: str
+    error: str
+    gap: bool
+
+
 class BacklogJson(TypedDict):
     """The events that wait for a function."""
 
@@ -50,6 +59,7 @@ class BacklogJson(TypedDict):
     age_seconds: float | None
     full: bool
     error: str | None
+    blocked_by: NotRequired[BlockerJson]
 
 
 class StatusJson(TypedDict):

@@ -22,6 +22,7 @@ from automation.functions.waiting_outcomes import FULL_SHARE
 from automation.invocations import delayed_events
 from automation.invocations.custom_events import CustomEventRouter
 from automation.invocations.event_sources import EventSenders
+from automation.invocations.fan_outs import FanOuts
 from automation.invocations.function_lookups import FunctionLookups
 from automation.invocations.invocation_handler import InvocationHandler
 from automation.invocations.invoker import Invoker
@@ -82,8 +83,19 @@ def create_automation(deps: Dependencies) -> Automation:
     identity = close_last(deps.pod_identity(deps.pod_logs.pods, system))
     state_readers = close_last(BoundedExecutor(what="functions are being read", system=system))
     automation.states = FunctionStateCache(deps.names.read, state_readers, system)
+    automation.subscribers = Subscribers(
+        settings.functions.shared_sources,
+        isolates_tenants=settings.tenants.isolation,
+        on_error=lambda *error: automation.invocations.record_skipped_event(FILTER_FAILED, *error),
+    )
     automation.lookups = FunctionLookups(
-        settings, deps.names, automation.states, identity, automation.readers, deps.capacity
+        settings,
+        deps.names,
+        automation.states,
+        automation.subscribers,
+        identity,
+        automation.readers,
+        deps.capacity,
     )
     automation.readiness = close_last(
         ReadinessChecks({"storage": automation.check_storage, "state": deps.stacks.check}, system)
@@ -194,11 +206,6 @@ def create_automation(deps: Dependencies) -> Automation:
     automation.statistics = close_first(InvocationStatistics(deps.calls, system) if deps.calls else None)
 
     # Invocations.
-    automation.subscribers = Subscribers(
-        settings.functions.shared_sources,
-        isolates_tenants=settings.tenants.isolation,
-        on_error=lambda *error: automation.invocations.record_skipped_event(FILTER_FAILED, *error),
-    )
     automation.subscriptions = SubscriptionWatcher(
         deps.subscriptions, automation.subscribers, automation.states, system
     )
@@ -212,8 +219,13 @@ def create_automation(deps: Dependencies) -> Automation:
     )
     senders = EventSenders(deps.function_list.find_by_name, system)
     automation.stored_events = close_first(
-        StoredEvents(deps.objects, deps.fan_out, deps.volume.has_room_for_event_data, system)
+        StoredEvents(deps.objects, deps.volume.has_room_for_event_data, system)
     )
+    # During a switch of the delivery mode, Triggers may deliver what the consumer has queued.
+    stores_data = settings.delivery.eventing_stored_data and not settings.triggers
+    stored_events = automation.stored_events if stores_data else None
+    find_ordered = automation.subscribers.find_ordered
+    fan_outs = FanOuts(deps.fan_out, stored_events, find_ordered) if deps.fan_out else None
     automation.custom_events = CustomEventRouter(
         subscribers=automation.subscribers,
         senders=senders,
@@ -224,8 +236,9 @@ def create_automation(deps: Dependencies) -> Automation:
         dead_letters=deps.dead_letters,
         system=system,
         on_loop=lambda *loop: automation.invocations.record_skipped_event(LOOP_STOPPED, *loop),
-        stored_events=automation.stored_events,
+        fan_outs=fan_outs,
         sends_to_consumer=settings.sends_to_consumer,
+        keeps_order=settings.keeps_order,
     )
     close_first(automation.custom_events)
     automation.durable_functions = durable = DurableFunctions(
@@ -253,6 +266,8 @@ def create_automation(deps: Dependencies) -> Automation:
         durable=durable,
         require_trigger=deps.triggers.require_ready,
         find_shortage=deps.capacity.find,
+        is_ordered=automation.lookups.is_ordered,
+        keeps_order=settings.keeps_order,
         checks_responses=settings.tenants.isolation,
         system=system,
     )
@@ -343,6 +358,7 @@ def create_automation(deps: Dependencies) -> Automation:
         rollouts=deps.rollouts,
         triggers=deps.triggers,
         backlogs=automation.backlogs,
+        subscribers=automation.subscribers,
         schedules=automation.schedules,
         call_counts=deps.call_counts,
         clock=clock,

@@ -16,11 +16,14 @@ from pamqp import commands
 
 from automation.consumer import messages
 from automation.consumer.amqp_connection import AmqpConnection, QueueFull
+from automation.consumer.backlog_ledger import OrderedReport
 from automation.consumer.backlog_readers import BacklogReaders
-from automation.consumer.backlogs import decode_backlogs
+from automation.consumer.backlogs import DIRECTORY_HEADER, decode_backlogs
 from automation.consumer.delivery import Deliveries
 from automation.consumer.intake import Intake
-from automation.consumer.leader import DIRECTORY_HEADER, Leader
+from automation.consumer.leader import Leader
+from automation.consumer.ordered_queues import REPORT_HEADER
+from automation.consumer.ordered_readers import OrderedReaders
 from automation.consumer.outcome_deliveries import Backend
 from automation.consumer.received import MessageTasks, Received
 from automation.consumer.replica import Replica
@@ -46,9 +49,10 @@ class Dispatcher:
         self._replica = replica
         self._queues = replica.queues
         self._tasks = MessageTasks()
-        self._deliveries = Deliveries(replica, backend)
-        self._intake = Intake(replica, self._deliveries, self._tasks)
-        self._readers = BacklogReaders(replica, self._deliveries, self._tasks, self._intake.is_leader)
+        self.deliveries = Deliveries(replica, backend)
+        self._intake = Intake(replica, self.deliveries, self._tasks)
+        self._readers = BacklogReaders(replica, self.deliveries, self._tasks, self._intake.is_leader)
+        self._ordered_readers = OrderedReaders(replica, self.deliveries)
         self._stopping = asyncio.Event()
         self._first_count = asyncio.Event()
         self._progress = 0, replica.system.monotonic()
@@ -57,8 +61,6 @@ class Dispatcher:
         """How long events have waited while this replica finished none."""
         self.consuming = False
         """Whether the dispatcher is currently consuming from RabbitMQ."""
-        self.do_all_read_stored_data = False
-        """Whether no replica of 0.7.0 ran at the last check. It would fail an event that has a reference."""
 
     @property
     def in_flight(self) -> int:
@@ -68,23 +70,24 @@ class Dispatcher:
     @property
     def replicas(self) -> int:
         """Number of consuming replicas at the last check."""
-        return self._deliveries.replicas
+        return self.deliveries.replicas
 
     def describe_outcomes(self) -> WaitingOutcomes:
         """Return the outcomes that wait for their callbacks."""
-        return self._replica.outcomes.describe(self._deliveries.slots)
+        return self._replica.outcomes.describe(self.deliveries.slots)
 
     def stop(self) -> None:
         """Stop consuming. `run` returns when the running deliveries finish or the grace period ends."""
         self._stopping.set()
         self._readers.stop()
+        self._ordered_readers.stop()
 
     async def run(self, *, grace_seconds: float) -> None:
         """Deliver events until `stop` is called. Reconnect with backoff after an error.
 
         Running deliveries outlive a lost connection, so that their repetitions wait for their slots.
         """
-        failures = 0
+        failures, reports = 0, asyncio.create_task(self.deliveries.ordered.report_forever())
         while not self._stopping.is_set():
             try:
                 await self._serve(grace_seconds)
@@ -98,9 +101,14 @@ class Dispatcher:
                     delay = self._replica.config.backoff_seconds(failures)
                     await asyncio.wait_for(self._stopping.wait(), delay)
         self._readers.close()
-        for task in (*self._tasks.running, *(self._intake.leader.tasks if self._intake.leader else ())):
+        await self._ordered_readers.close()
+        for task in (
+            reports,
+            *self._tasks.running,
+            *(self._intake.leader.tasks if self._intake.leader else ()),
+        ):
             task.cancel()
-        self._deliveries.close()
+        self.deliveries.close()
 
     async def _serve(self, grace_seconds: float) -> None:
         connection = await AmqpConnection.open(self._replica.server)
@@ -115,8 +123,9 @@ class Dispatcher:
                 self._intake.leader.resign()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(grace_seconds):
-                    while self._tasks.running:  # A read that had started may add one.
-                        await asyncio.wait(self._tasks.running)
+                    # A read that had started may add a task.
+                    while running := self._tasks.running | self._ordered_readers.tasks:
+                        await asyncio.wait(running)
             await self._announce_outcomes()
         finally:
             self._replica.backlogs.replace(())
@@ -128,7 +137,7 @@ class Dispatcher:
             await queues.declare(connection, queue)
         readers = await self._count_consumers(connection, queues.readers)
         others = await self._count_consumers(connection, queues.internal)
-        self._deliveries.replicas, self.do_all_read_stored_data = 1 + others, readers >= others
+        self.deliveries.replicas, self._replica.has_no_older_peer = 1 + others, readers >= others
         await self._subscribe(connection, queues.notices, self._on_backlogs)
         await self._subscribe(connection, queues.lost_outcomes, self._on_lost_outcomes)
         await self._subscribe(connection, queues.failed_callbacks, self._replica.outcomes.read_announcement)
@@ -197,9 +206,9 @@ class Dispatcher:
         readers = await self._count_consumers(connection, self._queues.readers)
         replicas = await self._count_consumers(connection, self._queues.internal)
         # RabbitMQ reports 0 if a queue does not respond in time.
-        self._deliveries.replicas = replicas or self.replicas
+        self.deliveries.replicas = replicas or self.replicas
         if readers and replicas:
-            self.do_all_read_stored_data = readers >= replicas
+            self._replica.has_no_older_peer = readers >= replicas
 
     async def _count_consumers(self, connection: AmqpConnection, queue: str) -> int:
         return int((await self._queues.declare(connection, queue)).consumer_count)
@@ -228,7 +237,11 @@ class Dispatcher:
     def _on_backlogs(self, body: bytes) -> None:
         if not self._intake.is_leader():
             self._replica.backlogs.replace(decode_backlogs(body))
-            self._readers.wake()
+            self._wake_readers()
+
+    def _wake_readers(self) -> None:
+        self._readers.wake()
+        self._ordered_readers.wake()
 
     def _on_message(self, connection: AmqpConnection, queue: str, tag: int, message: AmqpMessage) -> None:
         try:
@@ -237,15 +250,19 @@ class Dispatcher:
                 if DIRECTORY_HEADER in message.headers:
                     leader.read_directory(tag, message)
                     return
+                if REPORT_HEADER in message.headers:
+                    leader.read_report(OrderedReport.decode(message.body))
+                    connection.acknowledge(tag)
+                    return
             self._intake.start(Received(connection, queue, tag, message))
         except Exception as error:  # One message must not close the connection that all share.
             self._tasks.settle(connection, tag, error)
 
     def _take_lead(self, connection: AmqpConnection) -> Leader:
-        leader, deliveries = self._intake.leader, self._deliveries
+        leader, deliveries = self._intake.leader, self.deliveries
         if leader is None or not leader.is_active:
             leader = Leader(
-                connection, self._replica, deliveries.outbox, deliveries.settings, self._readers.wake
+                connection, self._replica, deliveries.outbox, deliveries.settings, self._wake_readers
             )
             self._intake.leader = leader
             logger.info("this replica manages the backlog queues")

@@ -39,6 +39,10 @@ class FunctionSettings(NamedTuple):
     """Whether the cluster has no room for an instance that the function needs."""
     revision: int = 0
     """The number of its newest revision that has started, or 0 if that is unknown."""
+    ordered: bool = False
+    """`spec.ordered`. With `durable`, the function is paused."""
+    is_outdated: bool = False
+    """Whether the last attempt to read them has failed."""
 
 
 class FunctionSettingsCache:
@@ -69,6 +73,11 @@ class FunctionSettingsCache:
         """Read the settings at a URL now."""
         return await asyncio.shield(self._start_read(url))
 
+    async def confirm(self, url: str) -> FunctionSettings | None:
+        """Like `refresh`, but return None instead of the last known settings."""
+        settings = await self.refresh(url)
+        return None if settings.is_outdated else settings
+
     def expire(self, url: str) -> None:
         """Expire a durable function's settings after a failed delivery, which may mean they changed."""
         if (entry := self._entries.get(url)) and entry[0].durable:
@@ -93,15 +102,19 @@ class FunctionSettingsCache:
                 attempts=int(fields.get("attempts", 0)),
                 waits_for_capacity="waits_for_capacity" in fields,
                 revision=int(fields.get("revision", settings.revision)),
+                ordered="ordered" in fields,
+                is_outdated=False,
             )
             max_age = MAX_AGE_SECONDS
         except (ValueError, TypeError, KeyError):
             max_age = _UNKNOWN_MAX_AGE_SECONDS
+            settings = settings._replace(is_outdated=response.status != HTTPStatus.NOT_FOUND)
             if response.status == HTTPStatus.NOT_FOUND:
                 settings = settings._replace(
                     has_default_name=bool(settings.has_default_name),
                     has_record=False,
                     waits_for_capacity=False,
+                    ordered=False,
                     deleted_at=self._system.time() if settings.has_record else settings.deleted_at,
                 )
             elif settings.has_record is False:

@@ -6,20 +6,22 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from automation.consumer.amqp_connection import PublishingBlocked, QueueFull
+from automation.consumer.attempts import BATCH_BYTES
 from automation.consumer.backlogs import Subscriber
-from automation.consumer.messages import start_message, to_amqp_message
-from automation.consumer.outbox import Outbox
+from automation.consumer.delivery import Deliveries
+from automation.consumer.messages import mark_missed, to_amqp_message
 from automation.consumer.replica import Replica
 from automation.consumer.routes import FUNCTION
+from automation.consumer.subscriptions import build_starts
 from automation.errors import DependencyUnavailable, InvalidEvent, OutcomesFull, Saturated
-from automation.events import stored_data
-from automation.events.event_content import Content
 from automation.events.function_ids import TENANT_ATTRIBUTE, tenant_of
 from automation.events.http_event import HttpEvent
+from automation.events.model import FunctionId
 from automation.events.types import NOTIFI_TYPE_PREFIX, TYPE_PREFIX
-from automation.invocations.routing_decisions import FanOut, origin_of
-from automation.invocations.start_events import TraceContext, start_attributes
+from automation.invocations.routing_decisions import Audience, FanOut, find_only_tenant, origin_of
+from automation.invocations.start_events import TraceContext
 from components import stages
+from components.event_paths import ACCEPTED_HEADER, MISSED_HEADER, ORDERED_HEADER
 from components.manifests.function import START_EVENT
 
 _INVOCATION_PREFIXES: Final = (START_EVENT, f"{NOTIFI_TYPE_PREFIX}job.start", f"{TYPE_PREFIX}invoke.")
@@ -28,50 +30,76 @@ _INVOCATION_PREFIXES: Final = (START_EVENT, f"{NOTIFI_TYPE_PREFIX}job.start", f"
 class Ingress:
     """Publishes events to a topic exchange, with their type as routing key."""
 
-    def __init__(self, replica: Replica, exchange: str) -> None:
+    def __init__(self, replica: Replica, deliveries: Deliveries, exchange: str) -> None:
         self._replica = replica
-        self._outbox = Outbox(replica)
+        self._deliveries = deliveries
+        self._outbox = deliveries.outbox
         self._exchange = exchange
 
-    async def publish(self, event: HttpEvent, *, is_accepted: bool = False) -> None:
-        """Return once a queue has the event. Raises PlatformError.
+    async def publish(self, event: HttpEvent, headers: Mapping[str, str]) -> None:
+        """Return once a queue has the event of a request with these headers. Raises PlatformError.
 
-        `is_accepted` says that it results from an accepted event, whose sender can no longer retry. Any
-        sender could claim that, so such events use the internal queue only while it is nearly empty.
+        Any sender could set ACCEPTED_HEADER, so such events use the internal queue only while it is nearly
+        empty.
         """
+        is_accepted = ACCEPTED_HEADER in headers
         if not is_accepted and self._replica.backlogs.has_full():
             self._require_room(event.attributes)
         if not is_accepted:
             self._require_room_for_outcomes(event.attributes)
-        message = to_amqp_message(event, self._replica.system.now())
+        message = mark_missed(to_amqp_message(event, self._replica.system.now()), headers.get(MISSED_HEADER))
         with _translate_errors():
-            if is_accepted and not self._replica.backlogs.is_full(self._replica.queues.internal):
+            if ORDERED_HEADER in headers and (function := self._find_function(event.attributes)):
+                self._require_order()
+                await self._deliveries.add_in_order(message, function.with_name(headers[ORDERED_HEADER]))
+            elif is_accepted and not self._replica.backlogs.is_full(self._replica.queues.internal):
                 await self._outbox.publish(message, self._exchange)
             else:
                 await self._replica.publisher.publish(message, self._exchange, mandatory=True)
 
     async def fan_out(self, request: FanOut) -> None:
         """Return once a queue has each subscriber's start event. Raises PlatformError."""
-        attributes, reference, functions = request
+        attributes, content, (functions, missed), ordered = request
         self._require_room_for_outcomes(attributes)
-        if not any(map(self._replica.backlogs.has_room, functions)):
+        has_room = all if find_only_tenant(attributes, functions) else any
+        if not has_room(map(self._replica.backlogs.has_room, functions)):
             raise _no_room_error(attributes)
+        if ordered:
+            self._require_order()
         trace = TraceContext(
             correlation_id=attributes["correlationid"],
             traceparent=attributes.get("traceparent"),
             tracestate=attributes.get("tracestate", ""),
         )
-        content, now = Content(stored_data.CONTENT_TYPE, reference.encode()), self._replica.system.now()
-        first, *others = (
-            start_message(start_attributes(function, attributes, trace), content, now)
-            for function in functions
-        )
+        # A full queue rejects only the first copy, so that the sender's retry runs no subscriber twice.
+        # Ordered functions follow at once, because their copies must arrive before the sender gives up.
+        others = [function for function in functions if function not in ordered]
+        first, rest = others[:1], (*ordered, *others[1:])
+        audience, now = Audience((*first, *rest), missed), self._replica.system.now()
+        starts = build_starts(attributes, content, audience, trace, now)
+        batch_size = max(1, BATCH_BYTES // max(1, len(content.data)))
         with _translate_errors():
-            # A full queue rejects only the first, so that the sender's retry runs no subscriber twice.
-            await self._replica.publisher.publish(first, self._exchange, mandatory=True)
-            publications = (self._outbox.publish(message, self._exchange) for message in others)
-            for error in filter(None, await asyncio.gather(*publications, return_exceptions=True)):
-                raise error
+            if first:
+                await self._replica.publisher.publish(next(starts), self._exchange, mandatory=True)
+            for offset in range(0, len(rest), batch_size):
+                publications = (
+                    self._deliveries.add_in_order(start, function)
+                    if function in ordered
+                    else self._outbox.publish(start, self._exchange)
+                    for function, start in zip(rest[offset : offset + batch_size], starts, strict=False)
+                )
+                for error in filter(None, await asyncio.gather(*publications, return_exceptions=True)):
+                    raise error
+
+    def _find_function(self, attributes: Mapping[str, str]) -> FunctionId | None:
+        destinations = self._replica.config.routes.destinations(attributes)
+        return next((destination.function for destination in destinations if destination.function), None)
+
+    def _require_order(self) -> None:
+        if not self._deliveries.ordered.is_usable:
+            raise DependencyUnavailable(
+                "not every replica of the consumer can keep the order yet; resend the event"
+            )
 
     def _require_room(self, attributes: Mapping[str, str]) -> None:
         """Only the main receiver counts. Every command is also a custom event, for example."""

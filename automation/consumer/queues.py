@@ -9,6 +9,7 @@ from pamqp import commands
 
 from automation.consumer.amqp_connection import AmqpConnection
 from components.manifests.rabbitmq_topology import (
+    ORDERED_EVENTS,
     REPLICAS_INFIX,
     RETRY_INFIX,
     backlog_queue,
@@ -56,7 +57,7 @@ class Queues:
     async def declare(self, connection: AmqpConnection, queue: str) -> Any:
         """Create a queue unless it exists, and return its `message_count` and `consumer_count`."""
         arguments: dict[str, Any] = {"x-queue-type": "quorum"}
-        if queue == self.leader:
+        if queue == self.leader or queue.startswith(self.backlog(ORDERED_EVENTS)):
             arguments["x-single-active-consumer"] = True
         if queue in self.retries or queue == self.postponed:
             arguments |= {

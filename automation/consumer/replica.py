@@ -32,6 +32,8 @@ class Replica:
         self.connections = ConnectionPool(server, _BACKLOG_CONNECTIONS)
         """For reading and managing backlog queues."""
         self.backlogs = Backlogs(int(FULL_SHARE * config.backlog_bytes), system)
+        self.has_no_older_peer = False
+        """Whether no replica of 0.7.0 ran at the last check. It knows neither stored data nor order."""
         self.shares = DeadLetterShares(system)
         self.outcomes = OutcomeRetries(config, self.backlogs, self.shares.outcome_purges, system)
 

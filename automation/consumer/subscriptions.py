@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import datetime
 from collections.abc import AsyncIterator, Hashable, Iterator, Mapping
 from dataclasses import replace
 from typing import NamedTuple
@@ -14,12 +15,16 @@ from automation.events.event_content import JSON, Content
 from automation.events.http_binding import HOLDS_EVENTS, PREFIX
 from automation.events.http_event import HttpEvent, parse_http_event
 from automation.events.json_text import to_json_text
-from automation.events.model import FunctionId
 from automation.events.trace_context import CORRELATION_HEADER, correlation_id, parse_trace
 from automation.events.types import TYPE_PREFIX
 from automation.invocations import routing_decisions
 from automation.invocations.chains import Chain
-from automation.invocations.routing_decisions import NO_SUBSCRIBERS_HEADER, REUSE_SECONDS, RoutingDecision
+from automation.invocations.routing_decisions import (
+    NO_SUBSCRIBERS_HEADER,
+    REUSE_SECONDS,
+    Audience,
+    RoutingDecision,
+)
 from automation.invocations.start_events import TraceContext, read_content, start_attributes
 from kn_common.system import System
 
@@ -46,14 +51,14 @@ class Subscriptions:
 
     def __init__(self, system: System) -> None:
         self._system = system
-        self._decisions: dict[Hashable, tuple[FunctionId, ...]] = {}
+        self._decisions: dict[Hashable, Audience] = {}
         """Subscribers by origin, or by type if it has none at all."""
         self._first_requests: dict[str, asyncio.Event] = {}
         """By type, whether the first request for the current decisions has ended."""
         self._expires_at = 0.0
 
     @property
-    def decisions(self) -> dict[Hashable, tuple[FunctionId, ...]]:
+    def decisions(self) -> dict[Hashable, Audience]:
         """The current decisions. They expire together, which also bounds their memory."""
         now = self._system.monotonic()
         if now >= self._expires_at:
@@ -81,10 +86,8 @@ class Subscriptions:
         finally:
             has_ended.set()
 
-    def start_messages(
-        self, routable: RoutableEvent, functions: tuple[FunctionId, ...]
-    ) -> Iterator[AmqpMessage]:
-        """Yield the messages that invoke an event's subscribers."""
+    def start_messages(self, routable: RoutableEvent, audience: Audience) -> Iterator[AmqpMessage]:
+        """Return the messages that invoke an event's subscribers."""
         event, headers, content = routable
         traceparent, tracestate = parse_trace(headers)
         if not traceparent:
@@ -95,9 +98,20 @@ class Subscriptions:
             traceparent=traceparent,
             tracestate=tracestate,
         )
-        now = self._system.now()
-        for function in functions:
-            yield messages.start_message(start_attributes(function, event.attributes, trace), content, now)
+        return build_starts(event.attributes, content, audience, trace, self._system.now())
+
+
+def build_starts(
+    attributes: Mapping[str, str],
+    content: Content,
+    audience: Audience,
+    trace: TraceContext,
+    now: datetime.datetime,
+) -> Iterator[AmqpMessage]:
+    """Yield the start event of each subscriber."""
+    for function in audience.functions:
+        start = messages.start_message(start_attributes(function, attributes, trace), content, now)
+        yield messages.mark_missed(start, audience.missed.get(function) if audience.missed else None)
 
 
 def parse_routable(headers: Mapping[str, str], body: bytes) -> RoutableEvent | None:
@@ -111,15 +125,13 @@ def parse_routable(headers: Mapping[str, str], body: bytes) -> RoutableEvent | N
         return None
 
 
-def read_decision(
-    response: HttpResponse, event: HttpEvent, decisions: dict[Hashable, tuple[FunctionId, ...]]
-) -> tuple[FunctionId, ...]:
+def read_decision(response: HttpResponse, event: HttpEvent, decisions: dict[Hashable, Audience]) -> Audience:
     """Return the functions that the consumer must invoke, and add a reusable decision to `decisions`."""
     if NO_SUBSCRIBERS_HEADER in response.headers:
-        decisions[event.attributes["type"]] = ()
+        decisions[event.attributes["type"]] = Audience()
     if response.headers.get("content-type") != routing_decisions.MEDIA_TYPE:
-        return ()
+        return Audience()
     decision = RoutingDecision.decode(response.body)
     if decision.is_reusable:
-        decisions[routing_decisions.origin_of(event.attributes)] = decision.functions
-    return decision.functions
+        decisions[routing_decisions.origin_of(event.attributes)] = decision.audience
+    return decision.audience

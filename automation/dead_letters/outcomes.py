@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from automation.dead_letters import causes
-from automation.dead_letters.model import to_stored_message
+from automation.dead_letters.model import failure_attributes, to_stored_message
 from automation.dead_letters.views import TRANSIENT, DeadLetterInfo, describe, read_bytes
 from automation.events.amqp_message import AmqpMessage
 from automation.events.field_readers import header_attributes
@@ -30,6 +30,7 @@ _CODE_BY_CAUSE: Final = {
     causes.TIMEOUT: "TIMEOUT_ERROR",
     causes.DEPENDENCY: "TRANSIENT_ERROR",
 }
+_ERROR_BYTES: Final = 8 * 1024
 _DISCARDED: Final = "the event was not kept, because its tenant has too many dead letters"
 """A scheduler's callback has no field for this."""
 
@@ -57,7 +58,7 @@ def build_outcome(
     detail = response if info.is_overflow else causes.describe_failure(status, response)
     message = causes.find_message(response) or detail
     error = {
-        "code": "RUNTIME_ERROR" if status == "502" else _CODE_BY_CAUSE.get(info.cause, "SYSTEM_ERROR"),
+        "code": _select_code(status, info.cause),
         "message": f"{message}; {_DISCARDED}" if is_discarded else message,
         "retryable": is_retryable,
     }
@@ -80,6 +81,31 @@ def build_undelivered_outcome(
     stored = to_stored_message(event, retries=0, most_replays=1, now=now)
     outcome = _build_system_error(InvocationIds.read(function, event.attributes), stored, message, now)
     return _mark_discarded(outcome) if is_discarded else outcome
+
+
+def describe_error(status: int, response: bytes) -> dict[str, object]:
+    """Return the error of an attempt that leaves no dead letter. Status 0 means no response."""
+    attributes, text = (
+        failure_attributes(status, "", response),
+        response[:_ERROR_BYTES].decode(errors="replace"),
+    )
+    code = attributes["knativeerrorcode"]
+    return {
+        "code": _select_code(code, causes.cause_of(attributes)),
+        "message": causes.find_message(text) or causes.describe_failure(code, text),
+        "retryable": causes.is_retryable_status(status),
+    }
+
+
+def build_blocking_outcome(
+    ids: InvocationIds, error: Mapping[str, object], now: datetime.datetime, *, is_final: bool
+) -> ResponseEvent:
+    """Return the outcome of the event at which an ordered function has stopped."""
+    return build_failure(ids, error, now, will_replay=not is_final, **vars(ids.function))
+
+
+def _select_code(status: str, cause: str) -> str:
+    return "RUNTIME_ERROR" if status == "502" else _CODE_BY_CAUSE.get(cause, "SYSTEM_ERROR")
 
 
 def awaits_final_outcome(info: DeadLetterInfo) -> bool:

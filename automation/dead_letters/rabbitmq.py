@@ -59,7 +59,7 @@ from automation.events.amqp_message import AmqpMessage
 from automation.events.broker_escapes import escape_message
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 from components.manifests.amqp_variables import QueueVariables, Server
-from components.manifests.rabbitmq_topology import shares_exchange
+from components.manifests.rabbitmq_topology import ORDERED_EVENTS, shares_exchange
 
 LOCK_SUFFIX: Final = ".desk"
 """Suffix that is appended to the exchange name to form the name of the lock."""
@@ -327,6 +327,9 @@ class RabbitmqSession:
         """See QueueSession. The consumer deletes a function's queue when it is no longer needed."""
         with suppress(ChannelNotFoundEntity):
             async with await open_channel(self._connection) as channel:
+                if ORDERED_EVENTS in queue:  # A purge would leave the event that the consumer holds.
+                    deleted = await channel.queue_delete(queue, timeout=SCAN_TIMEOUT_SECONDS)
+                    return deleted.message_count or 0
                 backlog = await channel.get_queue(queue, ensure=False)
                 return (await backlog.purge(timeout=SCAN_TIMEOUT_SECONDS)).message_count or 0
         return 0

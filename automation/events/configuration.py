@@ -243,6 +243,13 @@ class Configuration:
         "every error that is not marked as permanent.",
         label="kind of retried errors",
     )
+    ordered: bool | None = scalar(
+        "ordered",
+        bool,
+        "Delivers events and asynchronous invocations one at a time, in the order in which the event API "
+        "accepted them. A failed event is retried, and blocks later ones.",
+        label="ordered delivery",
+    )
     env: tuple[tuple[str, str], ...] = ()
     """Names and values of environment variables, sorted by name."""
     secrets: tuple[SecretVariable, ...] = ()

@@ -67,7 +67,9 @@ def changed_settings(
         default = default_cpu_limit if name == "cpu_limit" else default
         before, after = ((vars(side) | side.scalars)[name] for side in (old, new))
         before, after = (default if value in (None, "") else value for value in (before, after))
-        if before != after:
+        if before != after and isinstance(after, bool):
+            yield f"{label} is turned {'on' if after else 'off'}"
+        elif before != after:
             yield f"{label} changes from {before} to {after}"
     if old.durable != new.durable:
         days = (

@@ -71,6 +71,8 @@ def describe_settings(
         yield "Attempts", str(attempts)
     if errors := configuration.get("retry_errors"):
         yield "Retried errors", errors
+    if configuration.get("ordered"):
+        yield "Delivery", "in order; a failed event blocks later ones"
     if connections := configuration.get("connections"):
         yield "Connections", ", ".join(connections)
     if calls := configuration.get("calls"):

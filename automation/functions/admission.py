@@ -9,7 +9,7 @@ from automation.events.configuration import Configuration, SecretVariable
 from automation.events.model import BuildComplete, BuildFailed, FunctionDeploy, FunctionId
 from automation.functions import build_results, tenant_images
 from automation.functions.automatic_rollback import NO_LIMIT
-from automation.settings import AutomationSettings
+from automation.settings import UNORDERED_TRIGGERS, AutomationSettings
 from components import naming, stages
 from components.manifests.function_connections import FUNCTIONS
 from components.manifests.placement import ANYWHERE
@@ -35,6 +35,8 @@ def admit(event: FunctionDeploy, settings: AutomationSettings) -> None:
         and (unknown := set(event.jobs.schedules) - schedule_names)
     ):
         problems.append(f"spec.jobs.schedules: {', '.join(sorted(unknown))} not found in spec.schedules")
+    if event.configuration.ordered and not settings.keeps_order:
+        problems.append(f"spec.ordered: {UNORDERED_TRIGGERS}")
     if event.ttl_seconds and not event.function.stage:
         example = stages.join_tenant(event.function.owner, "pr-12")
         problems.append(f"ttl_seconds: production cannot expire; deploy to a stage, such as {example}")

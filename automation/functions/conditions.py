@@ -29,6 +29,7 @@ class Reason(enum.StrEnum):
     """Also applies to an environment."""
     CAPACITY = "WaitingForCapacity"
     """Also applies to an environment."""
+    BLOCKED = "Blocked"
     CRASHING = "Crashing"
     UNDELIVERED = "EventsUndelivered"
     FILTER_FAILED = "FilterFailed"

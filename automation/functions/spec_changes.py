@@ -10,6 +10,7 @@ from automation.events.configuration import (
     NEW_FUNCTION_CONFIGURATION,
     PAYLOAD_FORMAT_1,
     WITH_AWS_VARIABLES,
+    Configuration,
 )
 from automation.events.function_spec import sizes
 from automation.events.function_spec.aliases import to_documented_name
@@ -82,8 +83,8 @@ def _initial_spec(build: PreparedBuild | None, promotion: Promotion | None) -> S
 def apply_event(base: Spec, request: EventInput) -> Spec:
     """Return the spec with an event's settings. Only `function.deploy` and its aliases have any.
 
-    Raises InvalidEvent if the spec becomes too large, or if a durable function sets a reserved variable or
-    `http`, or needs the proxy.
+    Raises InvalidEvent if the spec becomes too large, or has a setting that a durable or an ordered function
+    cannot have.
     """
     event = request.event
     if not isinstance(event, FunctionDeploy):
@@ -92,6 +93,8 @@ def apply_event(base: Spec, request: EventInput) -> Spec:
     # Partial updates add up. A spec that an earlier release has stored may stay as large as it is.
     sizes.check(_list_sections(spec), allowed_bytes=sizes.measure(_list_sections(base)))
     configuration = spec.configuration
+    if configuration.ordered:
+        _check_ordered(configuration)
     if not configuration.durable:
         return spec
     if reserved := event.configuration.variables & RESERVED_IF_DURABLE:
@@ -112,6 +115,19 @@ def apply_event(base: Spec, request: EventInput) -> Spec:
             "or write it in Python, JavaScript or TypeScript"
         )
     return spec
+
+
+def _check_ordered(configuration: Configuration) -> None:
+    if configuration.durable:
+        raise InvalidEvent(
+            "spec.ordered: a durable function cannot be ordered, because its runs overlap; remove `durable` "
+            "or `ordered`"
+        )
+    if configuration.retry_attempts:
+        raise InvalidEvent(
+            "spec.ordered: an ordered function retries its event until it succeeds; remove "
+            "`retries.attempts` or `ordered`"
+        )
 
 
 def _list_sections(spec: Spec) -> dict[str, Any]:

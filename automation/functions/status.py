@@ -55,6 +55,7 @@ _ERROR_LOCATION: Final = re.compile(r'(?:File "\S*/code/|\()([^\s"(),]+)"?, line
 _UNAVAILABLE: Final = (
     Reason.NODE_FAILED,
     Reason.CAPACITY,
+    Reason.BLOCKED,
     Reason.CRASHING,
     Reason.UNDELIVERED,
     Reason.FILTER_FAILED,
@@ -130,6 +131,12 @@ def status_of(description: FunctionJson, observed: Observed | None = None) -> St
     observed = observed or Observed()
     if description["phase"] == "deleted":
         return Status("deleted", tuple(_deleted_conditions(description)))
+    waiting = backlog_conditions(
+        function_name(description),
+        observed.backlog,
+        is_held=description.get("suspended", False),
+        is_ordered=any(revision["configuration"].get("ordered") for revision in description["revisions"][:1]),
+    )
     groups = (
         _failure_conditions(description, observed),
         _decision_conditions(description, observed),
@@ -142,14 +149,13 @@ def status_of(description: FunctionJson, observed: Observed | None = None) -> St
         dead_letter_conditions(function_name(description), observed.dead_letters),
         _risk_conditions(description),
         _progress_conditions(description),
-        backlog_conditions(
-            function_name(description), observed.backlog, is_held=description.get("suspended", False)
-        ),
+        waiting,
     )
     conditions = [condition for group in groups for condition in group]
     if problem := description.get("address_problem"):
         conditions.append(_address_condition(function_name(description), problem))
-    conditions.sort(key=lambda condition: [*Level].index(condition.level))
+    # A blocking event explains the failed invocations, and names the way forward.
+    conditions.sort(key=lambda each: ([*Level].index(each.level), each.reason is not Reason.BLOCKED))
     return Status(_state(description["phase"], conditions), tuple(conditions), observed.backlog)
 
 
@@ -593,7 +599,7 @@ def _filter_conditions(description: FunctionJson, observed: Observed) -> Iterato
             reason=Reason.FILTER_FAILED,
             title="The function misses events, because a filter fails",
             cause=error or failure_groups.message_of(skipped[0]),
-            note="Other functions are not affected. Correct the filter, and deploy again.",
+            note="Such events are dead letters. Correct the filter, and deploy again.",
             since=None if error else skipped[-1]["ended_at"],
             remedies=(edit_code_remedy(description),),
         )

@@ -28,6 +28,7 @@ from automation.concurrency import large_payloads
 from automation.concurrency.async_slots import AsyncSlots
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor, FairSemaphore
+from automation.dead_letters.causes import describe_missed
 from automation.dead_letters.model import add_failure_attributes, failure_attributes
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events import event_content, event_rules
@@ -45,18 +46,20 @@ from automation.invocations import event_routes
 from automation.invocations.chains import CHAIN_ATTRIBUTES, MAX_HOPS, Chain, describe_long_chain
 from automation.invocations.delayed_events import DelayedEvents
 from automation.invocations.event_sources import EventSenders
+from automation.invocations.fan_outs import FanOuts
 from automation.invocations.function_events import CheckedEvent
 from automation.invocations.function_triggers import FunctionTriggers
 from automation.invocations.loops import LoopStopped, find_looping
-from automation.invocations.routing_decisions import RoutingDecision, filters_only_on_origin
+from automation.invocations.routing_decisions import Audience, RoutingDecision, filters_only_on_origin
 from automation.invocations.start_events import TraceContext, start_events
-from automation.invocations.stored_events import StoredEvents
 from automation.invocations.subscribers import Subscribers, Subscription
 from automation.invocations.subscription_watcher import SubscriptionWatcher
 from automation.outbox.cloudevents import Message, encode_event, structured
 from automation.outbox.sinks import AsyncEventSink, EventRejected
 from automation.periodic.periodic_tasks import ShouldStop
+from automation.settings import UNORDERED_TRIGGERS
 from components import naming
+from components.event_paths import MISSED_HEADER
 from components.stages import owner_of
 from kn_common.system import REAL, System
 
@@ -105,10 +108,12 @@ class CustomEventRouter:
         system: System = REAL,
         *,
         on_loop: Callable[[FunctionId, Mapping[str, str], str], None],
-        stored_events: StoredEvents,
+        fan_outs: FanOuts | None,
         sends_to_consumer: bool,
+        keeps_order: bool,
     ) -> None:
-        self._stored_events = stored_events
+        self._fan_outs = fan_outs
+        self._keeps_order = keeps_order
         self._sends_to_consumer = sends_to_consumer
         self._on_loop = on_loop
         self._subscribers = subscribers
@@ -127,13 +132,20 @@ class CustomEventRouter:
         self._watcher.require_loaded()
         return holds_events or self._subscribers.may_match(event_type)
 
-    async def subscribers_of(self, attributes: Mapping[str, Any]) -> list[FunctionId]:
+    async def find_audience(self, attributes: Mapping[str, Any]) -> Audience:
         """Return the subscribers of an event. Raises PlatformError."""
         self._watcher.require_loaded()
         sender = None
         if self._subscribers.needs_sender(attributes):
             sender = await self._senders.find(attributes["source"], owner_of(tenant_of(attributes)))
-        return self._subscribers.matching(attributes, sender)
+        functions, missed = self._subscribers.find_audience(attributes, sender)
+        if not self._keeps_order:  # They were deployed before a switch of the delivery mode.
+            ordered = filter(self._subscribers.find_ordered, functions)
+            missed = {
+                **dict.fromkeys(ordered, f"the function is ordered, but {UNORDERED_TRIGGERS}"),
+                **missed,
+            }
+        return Audience(functions, missed)
 
     def subscribers_in_other_tenants(self, attributes: Mapping[str, Any]) -> list[FunctionId]:
         """Return the functions that would receive the event if it belonged to their tenant."""
@@ -167,7 +179,7 @@ class CustomEventRouter:
         if not (subscriptions[event.function].answers or event.meta.dry_run or has_new_subscription):
             return []  # a function that emits no events cannot close a cycle
         types_by_function = {
-            function: event_routes.parse_event_types(*subscription)
+            function: event_routes.parse_event_types(subscription.on, subscription.answers)
             for function, subscription in subscriptions.items()
         }
         event_routes.reject_cycle(event.function, types_by_function)
@@ -187,7 +199,7 @@ class CustomEventRouter:
         return event_routes.routes_of(
             function,
             {
-                other: event_routes.parse_event_types(*subscription)
+                other: event_routes.parse_event_types(subscription.on, subscription.answers)
                 for other, subscription in self._subscribers.subscriptions.items()
             },
         )
@@ -197,12 +209,12 @@ class CustomEventRouter:
 
         A redelivered event produces events with the same IDs. Raises PlatformError.
         """
-        subscribers = await self.subscribers_of(event.attributes)
+        subscribers, missed = await self.find_audience(event.attributes)
         stopped = self._check_loops(event.attributes, subscribers)
         functions = [function for function in subscribers if function not in stopped]
         async with self._admit_returned_events(event, trace) as returned:
             if functions or returned:
-                await self._fan_out(event, functions, returned, trace)
+                await self._fan_out(event, functions, missed, returned, trace)
         if stopped:  # The other subscribers have their events. The sender dead-letters this one.
             raise LoopStopped(stopped)
         return functions
@@ -220,15 +232,16 @@ class CustomEventRouter:
 
     async def decide(self, attributes: Mapping[str, str]) -> RoutingDecision:
         """Return an event's subscribers for the consumer. Raises PlatformError."""
-        functions = tuple(await self.subscribers_of(attributes))
+        audience = await self.find_audience(attributes)
         # Without subscribers, each event may have to be counted as withheld. Types of the platform have
         # further rules.
         is_reusable = (
-            bool(functions)
+            bool(audience.functions)
+            and not audience.missed
             and is_custom_type(attributes["type"])
             and all(map(filters_only_on_origin, self._subscribers.candidate_filters(attributes)))
         )
-        return RoutingDecision(functions, is_reusable)
+        return RoutingDecision(audience, is_reusable)
 
     async def route_response(self, invocation: Invocation, response: ResponseEvent) -> None:
         """Route the events in the response to a synchronous invocation. Raises PlatformError."""
@@ -277,9 +290,9 @@ class CustomEventRouter:
             _LOG.warning("a delayed event was rejected", extra={"kl_error": error.message})
             if self._dead_letters:
                 with contextlib.suppress(InvalidEvent, EventRejected):
-                    self._dead_letter(message, error.message)
+                    self._dead_letter(message, UNREACHABLE_STATUS, encode({"error": error.message}))
 
-    async def publish(self, event: CustomEvent, subscribers: Sequence[FunctionId]) -> None:
+    async def publish(self, event: CustomEvent, audience: Audience) -> None:
         """Publish an event to the Broker, or queue it for its subscribers. Raises PlatformError."""
         meta = event.meta
         trace = TraceContext(
@@ -289,22 +302,26 @@ class CustomEventRouter:
         with translate_violations():
             event_rules.check_size({name: value for name, value in attributes.items() if value is not None})
         content = await self._choose_mode(event.content, attributes)
+        texts = to_header_attributes(attributes)
+        needs_routing = not audience.functions or HOLDS_EVENTS in texts or Chain.of(texts).may_be_loop
+        is_ordered = self._keeps_order and any(map(self._subscribers.find_ordered, audience.functions))
+        if is_ordered and not (needs_routing or self._fan_outs):
+            await self._route_in_order(encode_event(attributes, content), trace)
+            return
         async with self._hold_slot():
             await self._require_subscriptions()
-            if (
-                subscribers
-                and content.is_binary_mode
-                and self._may_store(texts := to_header_attributes(attributes))
-            ):
+            if self._fan_outs and not needs_routing:
+                is_shared = TENANT_ATTRIBUTE not in texts and self._subscribers.is_shared_source(texts)
                 with _translate_rejection():
-                    if await self._stored_events.publish(texts, content, subscribers):
+                    if await self._fan_outs.send(texts, content, audience, is_shared=is_shared):
                         return
             await self._send(replace(encode_event(attributes, content), has_sender=not meta.is_from_broker))
 
-    def _may_store(self, attributes: Mapping[str, str]) -> bool:
-        """Return whether an event is shared, and its routing needs no more than its subscribers."""
-        is_shared = TENANT_ATTRIBUTE not in attributes and self._subscribers.is_shared_source(attributes)
-        return is_shared and HOLDS_EVENTS not in attributes and not Chain.of(attributes).may_be_loop
+    async def _route_in_order(self, message: Message, trace: TraceContext) -> None:
+        """Give the local Broker an event's start events before its sender can send the next one."""
+        headers = [("content-type", message.content_type), *message.headers.items()]
+        cost = 0 if message.headers else len(message.body)
+        await self.route(await large_payloads.run(cost, parse_http_event, headers, message.body), trace)
 
     async def _choose_mode(self, content: Content, attributes: Mapping[str, Any]) -> Content:
         is_string = not content.is_binary_mode and content.data.startswith(b'"')  # Only that is decoded.
@@ -342,7 +359,12 @@ class CustomEventRouter:
         self._threads.close()
 
     async def _fan_out(
-        self, event: HttpEvent, functions: list[FunctionId], returned: Sequence[Message], trace: TraceContext
+        self,
+        event: HttpEvent,
+        functions: list[FunctionId],
+        missed: Mapping[FunctionId, str],
+        returned: Sequence[Message],
+        trace: TraceContext,
     ) -> None:
         """Send an event to all subscribers or to none, so that a redelivery causes no duplicates."""
         async with self._hold_slot():
@@ -350,12 +372,24 @@ class CustomEventRouter:
                 await self._require_subscriptions()
             if not self._triggers.are_known_ready(function.name for function in functions):
                 functions = await self._threads.call(self._select_reachable, event, functions, trace)
+            for function in (function for function in functions if function in missed):
+                await self._threads.call(self._fail, event, function, missed[function], trace)
             for message in returned:
                 await self._send(message)
+            functions = [function for function in functions if function not in missed]
             encode_next = start_events(event, functions, trace).__next__
             is_large = len(event.body) > large_payloads.SHORT_BYTES
             for _ in functions:
                 await self._send(await self._threads.call(encode_next) if is_large else encode_next())
+
+    def _fail(self, event: HttpEvent, function: FunctionId, reason: str, trace: TraceContext) -> None:
+        """Give a subscriber a dead letter. Whoever stores it publishes the outcome."""
+        start = next(start_events(event, [function], trace))
+        with _translate_rejection():
+            if self._keeps_order:  # Only those who keep the order can also mark a gap in it.
+                self._broker.send(replace(start, headers={**start.headers, MISSED_HEADER: reason}))
+            elif self._dead_letters:
+                self._dead_letter(start, *describe_missed(reason))
 
     def _select_reachable(
         self, event: HttpEvent, functions: list[FunctionId], trace: TraceContext
@@ -376,15 +410,16 @@ class CustomEventRouter:
                 self._triggers.require_ready(function)
         for function, problem in blocked.items():
             try:
-                self._dead_letter(next(start_events(event, [function], trace)), problem.why)
+                start = next(start_events(event, [function], trace))
+                self._dead_letter(start, UNREACHABLE_STATUS, encode({"error": problem.why}))
             except EventRejected as error:
                 message = f"{problem.why}; the event could not be stored either: {error}"
                 raise DependencyUnavailable(message) from error
         return [function for function in functions if function not in blocked]
 
-    def _dead_letter(self, message: Message, reason: str) -> None:
+    def _dead_letter(self, message: Message, status: int, response: bytes) -> None:
         assert self._dead_letters is not None
-        error_attributes = failure_attributes(UNREACHABLE_STATUS, "", encode({"error": reason}))
+        error_attributes = failure_attributes(status, "", response)
         headers = {"content-type": message.content_type, **message.headers}
         self._dead_letters.store(*add_failure_attributes(headers, message.body, error_attributes))
 

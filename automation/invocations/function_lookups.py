@@ -5,9 +5,11 @@ from automation.concurrency.threads import BoundedExecutor
 from automation.events.model import FunctionId
 from automation.function_stacks.names import FunctionNames
 from automation.functions import program
+from automation.functions.state import FunctionState
 from automation.invocations.capacity_monitor import CapacityMonitor
 from automation.invocations.invoker import require_deployment
 from automation.invocations.state_cache import FunctionStateCache
+from automation.invocations.subscribers import Subscribers
 from automation.runs.pods import Peer, PodIdentity
 from automation.settings import AutomationSettings
 
@@ -20,6 +22,7 @@ class FunctionLookups:
         settings: AutomationSettings,
         names: FunctionNames,
         states: FunctionStateCache,
+        subscribers: Subscribers,
         identity: PodIdentity,
         readers: BoundedExecutor,
         capacity: CapacityMonitor,
@@ -27,6 +30,7 @@ class FunctionLookups:
         self._settings = settings
         self._names = names
         self._states = states
+        self._subscribers = subscribers
         self._identity = identity
         self._readers = readers
         self.find_shortage = capacity.find
@@ -47,6 +51,15 @@ class FunctionLookups:
             peer, await self.resolve(function) if peer.service_account else function
         )
 
+    def is_ordered(self, state: FunctionState) -> bool:
+        """A function's Service changes before its record, and its record outlasts a lost Service."""
+        is_recorded = state.deployment and state.deployment.configuration.ordered
+        return bool(is_recorded or self._subscribers.find_ordered(state.function))
+
+    async def delivers_in_order(self, function: FunctionId) -> bool:
+        """Return whether a function's events wait in its queue until they succeed. Raises PlatformError."""
+        return self._settings.keeps_order and self.is_ordered(await self._states.get_async(function))
+
     async def delivery_settings(self, function: FunctionId) -> dict[str, object]:
         """Return how the consumer delivers a function's events. Raises PlatformError."""
         state = await self._states.get_async(function)
@@ -56,6 +69,8 @@ class FunctionLookups:
             )
         deployment = require_deployment(state)
         settings = program.delivery_settings(state, deployment, self._settings)
+        if self.is_ordered(state):
+            settings["ordered"] = True
         if not (state.rollout and state.rollout.is_starting):  # Until then, events reach the revision before.
             settings["revision"] = deployment.number
         if not settings["durable"] and (shortage := self.find_shortage(function)):

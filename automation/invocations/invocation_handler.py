@@ -121,13 +121,14 @@ class InvocationHandler:
 
         Only a shared source reaches other tenants, and a tenant's credential cannot use one.
         """
-        subscribers = await self.custom_events.subscribers_of(event.attributes)
+        audience = await self.custom_events.find_audience(event.attributes)
+        subscribers = audience.functions
         if not subscribers and event.attributes.get(ALLOW_NO_SUBSCRIBERS) not in (True, "true"):
             raise self.custom_events.no_subscriber_error(event.attributes)
         if subscribers and not event.meta.is_from_broker:
             self.require_room(find_only_tenant(event.attributes, subscribers))
         if not event.meta.dry_run:
-            await self.custom_events.publish(event, subscribers)
+            await self.custom_events.publish(event, audience)
         return replies.event_published(event.meta, [str(subscriber) for subscriber in subscribers])
 
     def _start_follow_up(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:

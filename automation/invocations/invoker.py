@@ -35,6 +35,8 @@ from automation.invocations.slots import InvocationSlots
 from automation.invocations.web_requests import WebRequest
 from automation.outbox.cloudevents import Message
 from automation.outbox.sinks import EventRejected, EventSink
+from automation.settings import UNORDERED_TRIGGERS
+from components.event_paths import ORDERED_HEADER
 from kn_common.system import REAL, System
 
 MAX_CONCURRENT_INVOCATIONS: Final = 32
@@ -107,10 +109,14 @@ class Invoker:
         durable: DurableInvoker | None = None,
         require_trigger: Callable[[FunctionId], None] = lambda function: None,
         find_shortage: Callable[[FunctionId], Shortage | None] = lambda function: None,
+        is_ordered: Callable[[FunctionState], bool] = lambda state: False,
+        keeps_order: bool = True,
         checks_responses: bool = False,
         system: System = REAL,
     ) -> None:
         self._checks_responses = checks_responses
+        self._is_ordered = is_ordered
+        self._keeps_order = keeps_order
         self._find_state = find_state
         self._broker = broker
         self._functions = functions
@@ -208,16 +214,18 @@ class Invoker:
         if self._durable and state.is_durable:
             return self._durable.call(invocation, state, self._seconds if invocation.waits else 0)
         return (
-            self._invoke_directly(invocation, state)
-            if invocation.waits
-            else self._publish(invocation, state.function.name)
+            self._invoke_directly(invocation, state) if invocation.waits else self._publish(invocation, state)
         )
 
-    def _publish(self, invocation: Invocation, name: str) -> Reply:
+    def _publish(self, invocation: Invocation, state: FunctionState) -> Reply:
         self._require_trigger(invocation.function)
-        has_sender = not invocation.meta.is_from_broker
+        name, message = state.function.name, messages.compact_start_event(invocation)
+        if self._is_ordered(state):
+            if not self._keeps_order:
+                raise InvalidEvent(f"{invocation.function} is ordered, but {UNORDERED_TRIGGERS}")
+            message = replace(message, headers={**message.headers, ORDERED_HEADER: name})
         try:
-            self._broker.send(replace(messages.compact_start_event(invocation), has_sender=has_sender))
+            self._broker.send(replace(message, has_sender=not invocation.meta.is_from_broker))
         except EventRejected as error:
             raise InvalidEvent(f"the Broker rejected the invocation: {error}") from error
         return Reply(

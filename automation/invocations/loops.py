@@ -37,6 +37,6 @@ def find_looping(
     allowed = {
         link_of(function)
         for function, subscription in subscriptions.items()
-        if subscription.answers and parse_event_types(*subscription).may_circle
+        if subscription.answers and parse_event_types(subscription.on, subscription.answers).may_circle
     }
     return [function for function in recurring if chain.count(function, allowed) >= MAX_RECURRENCES]

@@ -9,12 +9,13 @@ import functools
 import itertools
 import json
 from collections.abc import Iterable, Mapping
-from typing import Final, NamedTuple
+from types import MappingProxyType
+from typing import Any, Final, NamedTuple
 
 from automation.errors import InvalidEvent
+from automation.events.event_content import Content
 from automation.events.function_ids import tenant_of
 from automation.events.model import FunctionId
-from automation.events.stored_data import Reference
 from components import stages
 
 MEDIA_TYPE: Final = "application/vnd.knative-lambda.subscribers+json"
@@ -27,52 +28,88 @@ _ORIGIN_ATTRIBUTES: Final = frozenset({"type", "source"})
 _FAN_OUT_ATTRIBUTES: Final = frozenset({"id", "type", "source", "correlationid"})
 
 
-class RoutingDecision(NamedTuple):
+class Audience(NamedTuple):
     """The subscribers of an event."""
 
-    functions: tuple[FunctionId, ...]
+    functions: tuple[FunctionId, ...] = ()
+    missed: Mapping[FunctionId, str] = MappingProxyType({})
+    """Those among them that must not run, with the reason. Each gets a dead letter and a failure callback."""
+
+    def as_json(self) -> dict[str, object]:
+        """Return the members with which a request or a response names them."""
+        return {
+            "functions": [[function.third_party_id, function.parser_id] for function in self.functions],
+            "missed": {str(function): reason for function, reason in self.missed.items()},
+        }
+
+    @classmethod
+    def from_json(cls, members: Mapping[str, Any]) -> "Audience":
+        """Parse the result of `as_json`. The control plane of 0.7.0 names no missed events."""
+        functions, reasons = tuple(itertools.starmap(FunctionId, members["functions"])), members.get("missed")
+        missed = {each: reasons[str(each)] for each in functions if str(each) in reasons} if reasons else {}
+        return cls(functions, missed)
+
+
+class RoutingDecision(NamedTuple):
+    """The response to the consumer's question for an event's subscribers."""
+
+    audience: Audience
     is_reusable: bool
     """Whether all events with the same `origin_of` have these subscribers."""
 
     def encode(self) -> bytes:
         """Return the body of the response."""
-        functions = [[function.third_party_id, function.parser_id] for function in self.functions]
-        return json.dumps({"functions": functions, "reusable": self.is_reusable}).encode()
+        return json.dumps({**self.audience.as_json(), "reusable": self.is_reusable}).encode()
 
     @classmethod
     def decode(cls, body: bytes) -> "RoutingDecision":
         """Parse the result of `encode`."""
-        fields = json.loads(body)
-        return cls(tuple(FunctionId(*names) for names in fields["functions"]), fields["reusable"])
+        members = json.loads(body)
+        return cls(Audience.from_json(members), members["reusable"])
 
 
 class FanOut(NamedTuple):
-    """The control plane's request to queue an event with stored data for each of its subscribers."""
+    """The control plane's request to queue an event for each of its subscribers."""
 
     attributes: Mapping[str, str]
-    reference: Reference
-    functions: tuple[FunctionId, ...]
+    content: Content
+    audience: Audience
+    ordered: frozenset[FunctionId] = frozenset()
+    """The ordered functions in the audience, with their Kubernetes names."""
 
     def encode(self) -> bytes:
-        """Return the body of the request."""
-        functions = [[function.third_party_id, function.parser_id] for function in self.functions]
-        reference = self.reference.encode().decode()
-        return json.dumps({"attributes": self.attributes, "data": reference, "functions": functions}).encode()
+        """Return the body of the request: a line of JSON, and the data."""
+        members = {
+            **self.audience.as_json(),
+            "attributes": self.attributes,
+            "content": [self.content.content_type, self.content.member],
+            "ordered": {str(function): function.name for function in self.ordered},
+        }
+        return b"%b\n%b" % (json.dumps(members).encode(), self.content.data)
 
     @classmethod
     def decode(cls, body: bytes) -> "FanOut":
         """Parse the result of `encode`. Raises InvalidEvent."""
         with contextlib.suppress(AttributeError, KeyError, TypeError, ValueError, RecursionError):
-            fields = json.loads(body)
-            attributes, names = fields["attributes"], fields["functions"]
-            texts = (*attributes.values(), *itertools.chain(*names))
+            line, _, data = body.partition(b"\n")
+            members = json.loads(line)
+            attributes, names, (content_type, member) = (
+                members["attributes"],
+                members["ordered"],
+                members["content"],
+            )
+            audience = Audience.from_json(members)
+            ids = itertools.chain(*members["functions"])
+            texts = (*attributes.values(), *ids, *audience.missed.values(), content_type, member)
             if (
-                names
+                audience.functions
                 and attributes.keys() >= _FAN_OUT_ATTRIBUTES
                 and all(type(text) is str for text in texts)
             ):
-                functions = tuple(itertools.starmap(FunctionId, names))
-                return cls(attributes, Reference.decode(fields["data"]), functions)
+                ordered = (
+                    each.with_name(names[str(each)]) for each in audience.functions if str(each) in names
+                )
+                return cls(attributes, Content(content_type, data, member), audience, frozenset(ordered))
         raise InvalidEvent("only the control plane uses this path; send events to /")
 
 

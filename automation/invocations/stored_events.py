@@ -1,27 +1,19 @@
-"""Writes the data of large shared events to the context bucket, and reads it for their deliveries.
-
-The consumer then queues a reference for each subscriber, before the sender gets its response. The custom
-event itself is never queued with a reference, because the previous release would pass that on as its data.
-"""
+"""Writes the data of large shared events to the context bucket, and reads it for their deliveries."""
 
 import asyncio
 import contextlib
 import logging
-from collections.abc import Callable, Mapping, Sequence
-from http import HTTPStatus
+from collections.abc import Callable
 from typing import Final
 
 from automation.concurrency import large_payloads
 from automation.concurrency.threads import BoundedExecutor
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError
 from automation.events import stored_data
-from automation.events.event_content import JSON, Content
+from automation.events.event_content import Content
 from automation.events.json_members import find_string
-from automation.events.model import FunctionId
 from automation.events.stored_data import FOLDER, Reference
-from automation.invocations.routing_decisions import FanOut
-from automation.outbox.cloudevents import Message
-from automation.outbox.sinks import AsyncEventSink, BreakerPolicy, CircuitBreaker, EventNotAccepted
+from automation.outbox.sinks import BreakerPolicy, CircuitBreaker
 from automation.ports import ObjectStore
 from kn_common.system import System
 
@@ -40,17 +32,10 @@ _LOG: Final = logging.getLogger(__name__)
 
 
 class StoredEvents:
-    """Without `consumer`, it only reads. Use it from one event loop only."""
+    """Use it from one event loop only."""
 
-    def __init__(
-        self,
-        objects: ObjectStore,
-        consumer: AsyncEventSink | None,
-        has_room: Callable[[], bool],
-        system: System,
-    ) -> None:
+    def __init__(self, objects: ObjectStore, has_room: Callable[[], bool], system: System) -> None:
         self._objects = objects
-        self._consumer = consumer
         self._has_room = has_room
         self._system = system
         self._breaker = CircuitBreaker(_OUTAGE, system.monotonic)
@@ -61,28 +46,16 @@ class StoredEvents:
         self._running_renewals: dict[str, asyncio.Task[None]] = {}
         self._renewed_at: dict[str, float] = {}
 
-    async def publish(
-        self, attributes: Mapping[str, str], content: Content, subscribers: Sequence[FunctionId]
-    ) -> bool:
-        """Queue a shared event for its subscribers. Return False if it must be published with its data.
-
-        Raises the errors of `EventSink.send`.
-        """
+    async def store(self, content: Content) -> Content | None:
+        """Return the reference that replaces a shared event's data, or None if the event keeps its data."""
         is_large = content.is_binary_mode and len(content.data) > stored_data.MAX_UNSTORED_BYTES
-        if not (self._consumer and is_large and (key := await self._write(content.data))):
-            return False
+        if not (is_large and (key := await self._write(content.data))):
+            return None
         context_id = None
         if b'"contextId"' in content.data:
             context_id = await large_payloads.run(len(content.data), find_string, content.data, "contextId")
         reference = Reference(key, len(content.data), content.content_type, context_id)
-        body = FanOut(attributes, reference, tuple(subscribers)).encode()
-        try:
-            await self._consumer.send_async(Message(body=body, content_type=JSON, has_sender=True))
-        except EventNotAccepted as error:
-            if error.response_status != HTTPStatus.NOT_FOUND:
-                raise
-            return False  # A consumer of the previous release still runs.
-        return True
+        return Content(stored_data.CONTENT_TYPE, reference.encode())
 
     async def read(self, key: str) -> bytes | None:
         """Return stored data, or None if it has expired. Raises PlatformError."""

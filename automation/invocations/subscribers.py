@@ -4,13 +4,13 @@ A function receives its own tenant's events, and events from the environment's s
 platform's own events, such as function responses, must be named by their exact type. Otherwise a function
 that subscribes to all events of a source would receive its own responses.
 
-A filter that cannot be compiled or evaluated does not match. Its error never reaches the event's sender or
-its other subscribers.
+A filter that cannot be compiled does not match. If one cannot be evaluated, its function counts as a
+subscriber, but misses the event. Neither error reaches the event's sender or its other subscribers.
 """
 
 import contextlib
 import json
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any, Final, NamedTuple
 
@@ -24,6 +24,7 @@ from automation.events.triggers import matcher, types_of
 from automation.events.types import PING, TYPE_PREFIX
 from automation.invocations.chains import is_secondary_failure
 from automation.invocations.event_sources import default_source, may_name_function, source_aliases
+from automation.invocations.routing_decisions import Audience
 from components import stages
 from components.manifests.function import START_EVENT
 from components.manifests.schedule import SCHEDULE_EXTENSION
@@ -35,10 +36,11 @@ ANY_SOURCE: Final = "*"
 
 
 class Subscription(NamedTuple):
-    """A function's `spec.on` and `spec.answers`, as JSON strings."""
+    """A function's `spec.on` and `spec.answers`, as JSON strings, and its `spec.ordered`."""
 
     on: str = ""
     answers: str = ""
+    is_ordered: bool = False
 
 
 FiltersByFunction = Mapping[FunctionId, tuple[Filter, ...]]
@@ -74,11 +76,17 @@ class Subscribers:
         self._subscriptions: Mapping[FunctionId, Subscription] = {}
         self._by_type: Mapping[str, FiltersByFunction] = {}
         """Copied on write, because events are matched concurrently."""
+        self._ordered: Mapping[FunctionId, FunctionId] = {}
 
     @property
     def subscriptions(self) -> Mapping[FunctionId, Subscription]:
         """The subscription of each function that has one."""
         return self._subscriptions
+
+    @property
+    def ordered(self) -> Collection[FunctionId]:
+        """The ordered functions, with their Kubernetes names."""
+        return self._ordered.values()
 
     def replace(self, functions: Mapping[FunctionId, Subscription]) -> None:
         """Replace all subscriptions."""
@@ -86,6 +94,7 @@ class Subscribers:
         for function, subscription in functions.items():
             for name, filters in _parse_filters(subscription.on).items():
                 by_type.setdefault(name, {})[function] = filters
+        self._ordered = {function: function for function, each in functions.items() if each.is_ordered}
         self._subscriptions, self._by_type = dict(functions), by_type
 
     def put(self, function: FunctionId, subscription: Subscription) -> None:
@@ -98,10 +107,15 @@ class Subscribers:
             by_type[name] = _copy_with(by_type.get(name, {}), function, filters.get(name))
             if not by_type[name]:
                 del by_type[name]
+        self._ordered = _copy_with(self._ordered, function, function if subscription.is_ordered else None)
         self._subscriptions = _copy_with(
             self._subscriptions, function, None if subscription == Subscription() else subscription
         )
         self._by_type = by_type
+
+    def find_ordered(self, function: FunctionId) -> FunctionId | None:
+        """Return a function's ID with its Kubernetes name if it is ordered, and otherwise None."""
+        return self._ordered.get(function)
 
     def may_match(self, event_type: str) -> bool:
         """Return whether an event type may have subscribers. Called for every event."""
@@ -115,11 +129,16 @@ class Subscribers:
         )
 
     def matching(self, event: Attributes, sender: FunctionId | None = None) -> list[FunctionId]:
-        """Return an event's subscribers, sorted. `sender` is the function that its source names."""
+        """Return the subscribers that run for an event, sorted."""
+        functions, missed = self.find_audience(event, sender)
+        return [function for function in functions if function not in missed]
+
+    def find_audience(self, event: Attributes, sender: FunctionId | None = None) -> Audience:
+        """Return an event's subscribers. `sender` is the function that its source names."""
         functions, errors = self._match(event, self._audience_of(event), sender)
         for function, reason in errors.items():
             self._on_error(function, event, reason)
-        return functions
+        return Audience(tuple(sorted([*functions, *errors]) if errors else functions), errors)
 
     def matching_in_other_tenants(self, event: Attributes) -> list[FunctionId]:
         """Return the functions that would match if the event belonged to their tenant, sorted.
@@ -172,9 +191,10 @@ class Subscribers:
                 )
             except Exception as error:  # Whatever it is, it must not cost the other functions their event.
                 cause = str(error) if isinstance(error, TooExpensive) else type(error).__name__
-                errors[function] = (
-                    f"the event was skipped, because a filter failed: {cause}; simplify spec.on"
-                )
+                if not _is_own_response(function, event):
+                    errors[function] = (
+                        f"the function did not run, because a filter failed: {cause}; simplify spec.on"
+                    )
             else:
                 if is_match and not _is_own_response(function, event):
                     matching.append(function)

@@ -27,6 +27,7 @@ _NUMERIC_SECTIONS: Final = (
     "jobs",
     "durable",
     "retries",
+    "ordered",
     "http",
     "history",
     "calls",

@@ -26,7 +26,7 @@ from automation.functions.waiting_outcomes import WaitingOutcomes
 from automation.ports import Topology
 from automation.settings import AutomationSettings
 from components import naming
-from components.manifests.rabbitmq_topology import TENANT_OUTCOMES, backlog_queue
+from components.manifests.rabbitmq_topology import ORDERED_EVENTS, TENANT_OUTCOMES, backlog_queue
 from kn_common.expiring_cache import ExpiringCache
 from kn_common.system import System
 
@@ -142,6 +142,13 @@ class Backlogs:
         except PlatformError as error:
             return Backlog(events=None, error=error.message)
 
+    async def observe_blocked(self) -> Mapping[str, Backlog]:
+        """Return the backlogs of blocked functions by Kubernetes name, or none after an error."""
+        with contextlib.suppress(TimeoutError, PlatformError):
+            async with asyncio.timeout(READ_TIMEOUT_SECONDS):
+                return _select_blocked(await self.report() or DeliveryReport())
+        return {}
+
     async def observe_dead_letters(self) -> DeadLetterReport:
         """Like `count_dead_letters`, but empty after an error, which the environment's status reports."""
         with contextlib.suppress(TimeoutError, PlatformError):
@@ -230,7 +237,9 @@ class Backlogs:
         if not (held.events and queued):
             return held if held.events else queued
         events = held.events + (queued.events or 0)
-        return replace(held, events=events, full=queued.full, error=held.error or queued.error)
+        return replace(
+            held, events=events, full=queued.full, error=held.error or queued.error, blocker=queued.blocker
+        )
 
     def _purge_with_held(self, function: FunctionId) -> Purged:
         """Purge the queues first, because their events become held ones. Those need no access to queues."""
@@ -250,9 +259,12 @@ class Backlogs:
         return self._report_cache.get_or_load(None, self._reports.read) if self._reports else DeliveryReport()
 
     def _purge(self, function: FunctionId) -> Purged:
+        is_blocked = False
+        with contextlib.suppress(PlatformError):  # RabbitMQ does not count the event that the consumer holds.
+            is_blocked = self._has_consumer and function.name in _select_blocked(self._read_report())
         purged = self._require_queues().purge(function, self._all_queues(function))
         self._report_cache.clear()
-        return purged
+        return purged._replace(queued=purged.queued + is_blocked)
 
     def _purge_outcome_queue(self, tenant: str) -> int:
         queue = backlog_queue(naming.events_queue(self._environment), TENANT_OUTCOMES + tenant)
@@ -271,10 +283,11 @@ class Backlogs:
         return self._topology.list_trigger_queues(function.name) if self._topology else ()
 
     def _all_queues(self, function: FunctionId) -> Sequence[str]:
-        if self._environment == "local":
+        if self._environment == "local" and not self._has_consumer:
             return [function.name]
-        own = backlog_queue(naming.events_queue(self._environment), function.name)
-        return [*self._trigger_queues(function), *([own] if self._has_consumer else ())]
+        names = (function.name, ORDERED_EVENTS + function.name) if self._has_consumer else ()
+        own = (backlog_queue(naming.events_queue(self._environment), name) for name in names)
+        return [*self._trigger_queues(function), *own]
 
     def _find_queues(self) -> FunctionQueues | None:
         queues = self._get_queues()
@@ -287,3 +300,7 @@ class Backlogs:
                 "that has the operate permission and no tenant"
             )
         return queues
+
+
+def _select_blocked(report: DeliveryReport) -> dict[str, Backlog]:
+    return {name: backlog for name, backlog in report.backlogs.items() if backlog.blocker}

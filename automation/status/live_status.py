@@ -38,6 +38,7 @@ from automation.functions.waiting_outcomes import WaitingOutcomes
 from automation.invocations.capacity_monitor import CapacityMonitor
 from automation.invocations.function_triggers import FunctionTriggers
 from automation.invocations.process_exits import ProcessExits
+from automation.invocations.subscribers import Subscribers
 from automation.jobs.job_runs import JobRuns
 from automation.ports import DeploymentEngine
 from automation.rollouts.public_addresses import PublicAddresses
@@ -83,6 +84,7 @@ class LiveStatus:
         rollouts: RolloutObserver,
         triggers: FunctionTriggers,
         backlogs: Backlogs,
+        subscribers: Subscribers,
         schedules: ScheduleMonitor,
         call_counts: InvocationMetrics | None,
         clock: Callable[[], datetime.datetime],
@@ -103,6 +105,7 @@ class LiveStatus:
         self._rollouts = rollouts
         self._triggers = triggers
         self._backlogs = backlogs
+        self._subscribers = subscribers
         self._schedules = schedules
         self._call_counts = call_counts
         self._clock = clock
@@ -196,9 +199,10 @@ class LiveStatus:
         query = replace(query, skip_unreadable=True)
         page = await self._readers.run(lambda: self._function_list.page(query), requester())
         summaries = {FunctionId.from_json(summary): summary for summary in page.functions}
-        failures, awaiting_callback, dead_letters, waiting = await asyncio.gather(
+        failures, awaiting_callback, blocked, dead_letters, waiting = await asyncio.gather(
             _or_default(self._runs.failures(list(summaries)), {}),
             _or_default(self._durable.awaiting_callback(query.third_party_id), {}),
+            self.find_blocked(),
             self._backlogs.observe_dead_letters(),
             self._backlogs.observe_outcomes(),
         )
@@ -224,12 +228,14 @@ class LiveStatus:
                         own_failures,
                         awaiting_callback.get(name, ()),
                         name in suspect,
+                        backlog=blocked.get(name),
                         dead_letters=dead_letters,
                         waiting=waiting,
                     )
                     rows[name] = {**rows[name], **_failure_counts(own_failures), "status": status.as_json()}
 
-        to_inspect = [
+        to_inspect = [name for name in summaries if name in blocked]
+        to_inspect += [
             name for name in summaries if name in failures or name in awaiting_callback or name in suspect
         ]
         to_inspect += [
@@ -297,6 +303,12 @@ class LiveStatus:
             return {str(find_by_name(trigger) or trigger): events for trigger, events in depths.items()}
 
         return await _or_default(self._readers.run(count, requester()), {})
+
+    async def find_blocked(self) -> Mapping[FunctionId, Backlog]:
+        """Return the backlogs of the ordered functions that have stopped."""
+        ordered = self._subscribers.ordered
+        backlogs = await self._backlogs.observe_blocked() if ordered else {}
+        return {function: backlogs[function.name] for function in ordered if function.name in backlogs}
 
     async def find_unready_triggers(self) -> list[str]:
         """Return what is wrong with each of the platform's own Triggers that is missing or not ready."""

@@ -11,9 +11,12 @@ from automation.dependencies import Dependencies
 from automation.logs.log_collector import LOG_SECONDS
 from automation.quotas import tenant_records
 from automation.runs import failure_recorder, history_buffer
+from components import naming
 from local.control_plane import main
 
 _assemble: Final = assembly.assemble
+_EVENTS_QUEUE: Final = naming.events_queue("dev")
+"""RabbitMQ has the topology of that environment, in which a purge must find the backlogs."""
 
 
 def _assemble_for_role(deps: Dependencies) -> Automation:
@@ -31,5 +34,6 @@ if __name__ == "__main__":
         patch("automation.assembly.tasks.LOCAL_LOG_SECONDS", LOG_SECONDS),
         patch.object(failure_recorder, "LOCAL_INTERVAL_SECONDS", failure_recorder.INTERVAL_SECONDS),
         patch.object(history_buffer, "STORE_BURST", 1),  # as after the first minutes of a stream
+        patch.object(naming, "events_queue", lambda _: _EVENTS_QUEUE),
     ):
         sys.exit(main())

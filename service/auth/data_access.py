@@ -16,6 +16,7 @@ from automation.api_types.functions import FunctionJson, FunctionSummaryJson
 from automation.api_types.runs import RunJson
 from automation.api_types.status import ConditionJson
 from automation.dead_letters.redaction import has_event_data, redact_dead_letter, redact_group
+from automation.functions.backlog import Backlog
 from automation.functions.conditions import Condition, Reason
 from automation.functions.failure_groups import format_location
 from automation.functions.status import Status
@@ -27,7 +28,7 @@ from automation.status.live_status import LiveStatus
 
 Json = Mapping[str, Any]
 
-_REASONS_WITH_DATA: Final = (Reason.CALLS_FAILED, Reason.QUESTION)
+_REASONS_WITH_DATA: Final = (Reason.BLOCKED, Reason.CALLS_FAILED, Reason.QUESTION)
 """Conditions whose cause quotes an error text or a step's result."""
 
 
@@ -73,9 +74,12 @@ class DataAccess:
     async def status(self, description: FunctionJson) -> Status:
         """Return a function's status, redacted as needed for the reader."""
         status = await self._live_status.status(description)
-        if not self.sees_data:
-            return replace(status, conditions=tuple(map(_redact_condition, status.conditions)))
-        return status
+        if self.sees_data:
+            return status
+        conditions = tuple(map(_redact_condition, status.conditions))
+        return replace(
+            status, conditions=conditions, backlog=status.backlog and _redact_backlog(status.backlog)
+        )
 
     def summaries(self, summaries: Sequence[FunctionSummaryJson]) -> list[FunctionSummaryJson]:
         """Return entries of the function list, redacted as needed for the reader."""
@@ -94,6 +98,10 @@ class DataAccess:
 
 def _redact_letter(letter: Json) -> Json:
     return redact_dead_letter(letter) if letter.get("call") or has_event_data(letter["type"]) else letter
+
+
+def _redact_backlog(backlog: Backlog) -> Backlog:
+    return replace(backlog, blocker=backlog.blocker and replace(backlog.blocker, error=""))
 
 
 def _redact_condition(condition: Condition) -> Condition:
@@ -118,5 +126,8 @@ def _redact_summary(summary: FunctionSummaryJson) -> FunctionSummaryJson:
         condition = _redact_condition(original)
         return {**document, "cause": condition.cause, "headline": condition.headline, "line": condition.line}
 
-    status = summary["status"]
-    return {**summary, "status": {**status, "conditions": list(map(redact, status["conditions"]))}}
+    status = summary["status"].copy()
+    status["conditions"] = list(map(redact, status["conditions"]))
+    if "backlog" in status:
+        status["backlog"] = _redact_backlog(Backlog.from_json(status["backlog"])).as_json()
+    return {**summary, "status": status}

@@ -103,7 +103,10 @@ def draw_event_flow(subscriptions: tuple[tuple[FunctionId, Subscription], ...]) 
 
 
 def _find_links(subscriptions: Mapping[FunctionId, Subscription]) -> Iterator[Link]:
-    types = {function: parse_event_types(*subscription) for function, subscription in subscriptions.items()}
+    types = {
+        function: parse_event_types(subscription.on, subscription.answers)
+        for function, subscription in subscriptions.items()
+    }
     for function in sorted(types):
         by_source: dict[Endpoint, list[str]] = {}
         for route in routes_of(function, types)[0]:

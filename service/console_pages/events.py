@@ -188,7 +188,9 @@ def _render_custom_form(
     for function, declaration in sorted(console.subscribers.subscriptions.items()):
         if not (holder.may_access(function.third_party_id) and scope.includes(function.third_party_id)):
             continue
-        for name in dict.fromkeys(filter(is_custom_type, parse_event_types(*declaration).takes)):
+        for name in dict.fromkeys(
+            filter(is_custom_type, parse_event_types(declaration.on, declaration.answers).takes)
+        ):
             subscribers.setdefault((name, function.third_party_id), []).append(function)
     return console.page(
         request,

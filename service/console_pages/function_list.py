@@ -249,7 +249,7 @@ def _describe_stage(
     subscriptions = sorted(
         entry
         for entry in console.subscribers.subscriptions.items()
-        if scope.includes(entry[0].third_party_id)
+        if scope.includes(entry[0].third_party_id) and (entry[1].on or entry[1].answers)
     )
     is_too_large = len(subscriptions) > event_flow.MAX_FUNCTIONS
     return {

@@ -21,9 +21,9 @@ from automation.consumer.dispatcher import Dispatcher
 from automation.consumer.ingress import Ingress
 from automation.consumer.replica import Replica
 from automation.events.http_binding import is_structured
-from automation.events.size_limits import MAX_API_BYTES
+from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.invocations.routing_decisions import FanOut
-from components.event_paths import ACCEPTED_HEADER, FAN_OUT_PATH
+from components.event_paths import FAN_OUT_PATH
 from service.consumer.backend import ResultBackend
 from service.consumer.metrics import Metrics
 from service.consumer.settings import Settings, read
@@ -52,7 +52,8 @@ def create_app(settings: Settings) -> Starlette:
     metrics, http = Metrics(), settings.http
     replica = Replica(settings.server, settings.route, metrics)
     dispatcher = Dispatcher(replica, _create_backend(settings))
-    ingress, memory = Ingress(replica, settings.exchange), ByteBudget(settings.in_flight_bytes)
+    ingress = Ingress(replica, dispatcher.deliveries, settings.exchange)
+    memory = ByteBudget(settings.in_flight_bytes)
     metrics.watch_dispatcher(dispatcher, replica)
 
     async def check() -> dict[str, str]:
@@ -68,16 +69,16 @@ def create_app(settings: Settings) -> Starlette:
             cost = len(body) if is_structured(request.headers.get("content-type")) else 0
             event = await large_payloads.run(cost, parse_sent_event, request.headers.items(), body)
             request.state.context.describe_unread(event.attributes)
-            await ingress.publish(event, is_accepted=ACCEPTED_HEADER in request.headers)
+            await ingress.publish(event, request.headers)
         request.scope["minor"] = True  # Like a Broker's ingress, it logs only failures.
         return Response(status_code=202)
 
     async def fan_out(request: Request) -> Response:
         """Return 202 once each subscriber's event is in RabbitMQ, or 404 as the previous release does."""
-        async with memory.body(request, MAX_API_BYTES, http.body_timeout_seconds) as body:
-            if not dispatcher.do_all_read_stored_data:
-                raise NotFound("not every replica can read stored data yet; send the event with its data")
+        async with memory.body(request, MAX_MESSAGE_BYTES, http.body_timeout_seconds) as body:
             event = FanOut.decode(body)
+            if not (replica.has_no_older_peer or event.ordered):
+                raise NotFound("not every replica can read stored data yet; send the event with its data")
             request.state.context.describe_unread(event.attributes)
             await ingress.fan_out(event)
         request.scope["minor"] = True
@@ -93,8 +94,9 @@ def create_app(settings: Settings) -> Starlette:
                 "bytes": backlog.size_bytes,
                 "age_seconds": round(backlog.age_seconds(replica.system.time()), 1),
                 "full": backlog.is_full,
+                **({"blocked_by": backlog.blocker.as_json()} if backlog.blocker else {}),
             }
-            for name, backlog in replica.backlogs.by_name.items()
+            for name, backlog in replica.backlogs.merge_by_name().items()
             if backlog.events
         ]
         progress = {"stalled_seconds": round(dispatcher.stalled_seconds, 1), "alarm": replica.publisher.alarm}

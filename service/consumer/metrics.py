@@ -91,8 +91,12 @@ class _BacklogCollector(Collector):
         events = GaugeMetricFamily("knative_lambda_backlog_events", text, labels=["function"])
         text = "Age of the oldest event in a function's backlog."
         age = GaugeMetricFamily("knative_lambda_backlog_age_seconds", text, labels=["function"])
-        for name, backlog in self._replica.backlogs.by_name.items():
+        text = "1 for an ordered function that has stopped at a failed or a missed event."
+        blocked = GaugeMetricFamily("knative_lambda_function_blocked", text, labels=["function", "name"])
+        for name, backlog in self._replica.backlogs.merge_by_name().items():
             if backlog.subscriber.function:
                 events.add_metric([name], backlog.events)
                 age.add_metric([name], backlog.age_seconds(self._replica.system.time()))
-        yield from (events, age)
+            if backlog.blocker:
+                blocked.add_metric([name, backlog.subscriber.key], 1)
+        yield from (events, age, blocked)

@@ -16,7 +16,6 @@ from automation.concurrency import large_payloads
 from automation.consumer.ingress import Ingress
 from automation.errors import PlatformError, Saturated
 from automation.events.trace_context import CORRELATION_HEADER
-from components.event_paths import ACCEPTED_HEADER
 from service.events.sent_events import parse_sent_event
 from service.http.errors import error_response
 from service.http.request_context import TRACE_HEADER, create_request_context
@@ -79,7 +78,7 @@ class SmallEventMiddleware:
         try:
             event = parse_sent_event(headers.items(), body)
             context.use_attributes(event.attributes)
-            await self._ingress.publish(event, is_accepted=ACCEPTED_HEADER in headers)
+            await self._ingress.publish(event, headers)
         except Saturated as error:
             self._rejections.inc()
             await asyncio.sleep(REJECTION_PAUSE_SECONDS)

@@ -30,6 +30,7 @@ from automation.dead_letters.causes import status_with_cause
 from automation.errors import InvalidEvent
 from automation.events import stored_data
 from automation.events.http_binding import PREFIX, TRACE
+from automation.events.model import FunctionId
 from automation.events.outcome_events import mark_discarded
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.events.trace_context import CORRELATION_HEADER
@@ -109,7 +110,7 @@ class DeliveryEndpoint:
             response = await check_response(function, response)
             if self._settings.delivery.outcome_callback_uri:
                 response = add_outcome(function, headers, body, response, datetime.datetime.now(datetime.UTC))
-            if not response.is_success:
+            if not (response.is_success or await self._is_retried_in_order(function)):
                 is_discarded = await self._rejected.store(request, body, response.status, url, response.body)
                 if is_discarded and is_event(response.headers):
                     response = HttpResponse(response.status, *mark_discarded(response.headers, response.body))
@@ -117,6 +118,10 @@ class DeliveryEndpoint:
         relayed_headers = {**response.headers, **self._service.health.connection_headers}
         status = status_with_cause(response.status or _NO_RESPONSE_STATUS, response.body)
         return Response(response.body, status, relayed_headers)
+
+    async def _is_retried_in_order(self, function: FunctionId) -> bool:
+        """Only the local Broker does that. It then keeps the event, which needs no dead letter."""
+        return self._settings.environment == "local" and await self._lookups.delivers_in_order(function)
 
     async def _send(self, url: str, headers: dict[str, str], body: bytes, tenant: str) -> HttpResponse:
         if headers.get("content-type") == stored_data.CONTENT_TYPE:  # a dead letter from before a switch

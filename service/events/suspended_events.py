@@ -32,13 +32,17 @@ class SuspendedEvents:
     threads: BoundedExecutor
 
     async def delivery_settings(self, function: FunctionId) -> Mapping[str, object]:
-        """Return a function's settings for the consumer. `durable` directs events to the control plane."""
+        """Return a function's settings for the consumer.
+
+        `durable` directs events to the control plane. An ordered function's wait in their queue instead.
+        """
         await self.records.load()
         if not self.records.is_suspended(function):
             return await self.lookups.delivery_settings(function)
         function = await self.lookups.resolve(function)
         name = {"renamed_to": function.name} if function.is_renamed else {}
-        return {**name, "concurrency": MAX_PARALLELISM, "durable": True}
+        order = {"ordered": True} if await self.lookups.delivers_in_order(function) else {}
+        return {**name, **order, "concurrency": MAX_PARALLELISM, "durable": True}
 
     def is_discarded(self, attributes: Mapping[str, str]) -> bool:
         """Return whether a custom event belongs to a deleted tenant."""

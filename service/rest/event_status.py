@@ -14,6 +14,7 @@ from automation.dead_letters.display import run_of
 from automation.dead_letters.runs import run_of_letter
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.function_filter import PARAMETERS, FunctionFilter
+from automation.events.model import FunctionId
 from automation.functions.texts import pluralize
 from automation.logs.event_logs import CorrelatedLines, LogSearch
 from automation.logs.lines import SECOND
@@ -29,6 +30,7 @@ from service.routes.routing import Endpoint
 
 _LOG_MARGIN: Final = datetime.timedelta(minutes=10)
 """How far around an event's records the logs are searched, for the functions that have no record."""
+_MAX_NAMES: Final = 5
 _GAPS: Final = "it may still be waiting for delivery or running, or its record and log may have expired"
 _UNKNOWN: Final = f"the platform has no record of this event: {_GAPS}, or no function has received it"
 
@@ -54,10 +56,11 @@ async def describe_event(
     The sender must have access to `functions`. With `since`, the logs of so many seconds are searched.
     """
     access, query = service.data_access(request), Query(**vars(functions))
-    stored, invocations, (letters, letter_notes) = await asyncio.gather(
+    stored, invocations, (letters, letter_notes), all_blocked = await asyncio.gather(
         service.runs.find_by_event(query, event_id),
         service.readers.call(service.run_search.find_invocations, query, event_id),
         search_dead_letters(service.letters, request, functions, event_id=event_id),
+        service.live_status.find_blocked(),
     )
     others = [*(run_of_letter(letter) for letter in letters if letter.get("call")), *invocations.runs]
     known, now = [*stored.runs, *others], time.time_ns()
@@ -84,6 +87,17 @@ async def describe_event(
     message = f"the event was sent to {pluralize(count, 'function')}; for any other subscriber, {_GAPS}"
     if not deliveries:
         message = "the event is in the dead-letter queue" if letters else _UNKNOWN
+    blockers = {
+        name: backlog.blocker for name, backlog in sorted(all_blocked.items()) if functions.includes(name)
+    }
+    waiting = [
+        name for name, each in blockers.items() if each and not each.is_gap and each.event_id == event_id
+    ]
+    if waiting:
+        message = f"the event waits for its next attempt, and blocks {_list_names(waiting)}; {message}"
+    reached = {delivery.run.function for delivery in deliveries}
+    if others_blocked := [name for name in blockers if name not in reached and name not in waiting]:
+        notes.append(f"the event may be waiting in the blocked backlog of {_list_names(others_blocked)}")
     return {
         "event_id": event_id,
         "message": message,
@@ -91,6 +105,11 @@ async def describe_event(
         "dead_letters": letters,
         "notes": notes,
     }
+
+
+def _list_names(functions: Sequence[FunctionId]) -> str:
+    names, more = ", ".join(each.label for each in functions[:_MAX_NAMES]), len(functions) - _MAX_NAMES
+    return f"{names} and {more} more" if more > 0 else names
 
 
 def _find_period(runs: Sequence[Run], now: int) -> tuple[int, int]:

@@ -1,6 +1,7 @@
 """The control plane shows and purges backlogs, and passes a full backlog's 429 on to senders."""
 
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -19,7 +20,8 @@ from tests.service.rest_harness import TOKEN_LINES, bearer, client_of
 from tests.support.tinyserver import Response
 
 PATH, NAME = "/functions/tp1/p1", "lambda-tp1-p1"
-OWN_QUEUE, TRIGGER_QUEUE = f"lambda-events-dev-backlog-of-{NAME}", f"knative-lambda-dev.{NAME}.1f"
+OWN_QUEUES = [f"lambda-events-dev-backlog-of-{prefix}{NAME}" for prefix in ("", "ordered:")]
+TRIGGER_QUEUE = f"knative-lambda-dev.{NAME}.1f"
 AMQP = {"environment": "dev", "triggers": False}
 TOPOLOGY = SimpleNamespace(list_trigger_queues=lambda name: [TRIGGER_QUEUE], close=lambda: None)
 INVOKE = structured(
@@ -115,7 +117,7 @@ async def test_describe_and_ls_show_size_age_and_a_stall(deployed, neighbours, t
 
 @cases(
     triggers=({"environment": "dev"}, {"delivery_reports": None}, 3, [TRIGGER_QUEUE]),
-    switch=({"environment": "dev", "switching_to": "amqp"}, {}, 1243, [TRIGGER_QUEUE, OWN_QUEUE]),
+    switch=({"environment": "dev", "switching_to": "amqp"}, {}, 1243, [TRIGGER_QUEUE, *OWN_QUEUES]),
 )
 async def test_queue_of_a_trigger_has_a_size_but_no_age(
     settings, parts, events, queues, deployed, neighbours
@@ -133,6 +135,66 @@ async def test_size_that_cannot_be_read_is_unknown(deployed, neighbours, termina
     assert (status, "unknown (the Broker reports no backlogs: status 503)" in described) == (0, True)
 
 
+@cases(
+    failure=(False, "is blocked by", "Deploy a fix"), gap=(True, "has missed", "Nothing runs past this gap")
+)
+async def test_blocked_function_names_its_event_and_the_way_forward(
+    is_gap, verb, advice, deployed, neighbours, terminal
+):
+    blocker = {"event_id": "block 17", "source": "chain", "error": "no wallet 0xabc", "gap": is_gap}
+    world, neighbours.backlog["blocked_by"] = await deployed(), blocker
+    world.ready()
+    world.automation.subscribers.put(world.function, Subscription(is_ordered=True))
+    kn = await terminal(world)
+
+    _, described, next_steps = await kn("describe", "tp1/p1")
+    status = (await client_of(world).json(PATH))["status"]
+    (listed,) = (await client_of(world).json("/functions"))["functions"]
+
+    for text in (f"{verb} the event", "block 17", "no wallet 0xabc", "1,240 events, oldest 3m", advice):
+        assert text in " ".join(described.split())
+    assert "runs show 'block 17'" in next_steps
+    assert (status["state"], status["backlog"]["blocked_by"], listed["status"]) == (
+        "failing",
+        blocker,
+        status,
+    )
+    world.write_tokens(TOKEN_LINES["reader"])
+    for path in (PATH, "/functions"):
+        text = (await Client(world.app, bearer(TOKEN_LINES["reader"])).get(path)).text
+        assert ("block 17" in text, "0xabc" in text) == (True, False)
+
+
+async def test_paused_ordered_function_keeps_its_events_in_its_queue(deployed):
+    world = await deployed()
+    world.automation.subscribers.put(world.function, Subscription(is_ordered=True))
+    before = await Client(world.app).json("/delivery/tp1/p1")
+    world.write_tokens("rights=operate")
+    assert (await client_of(world).put(f"{PATH}/pause", json={})).status_code == 200
+    after = await Client(world.app).json("/delivery/tp1/p1")
+
+    assert [(each["ordered"], each["durable"]) for each in (before, after)] == [(True, False), (True, True)]
+
+
+async def test_triggers_of_a_cluster_never_run_an_ordered_function(deployed, neighbours):
+    letters = Mock()
+    world = await deployed(
+        {"environment": "dev"}, topology=TOPOLOGY, delivery_reports=None, dead_letters=letters
+    )
+    world.automation.subscribers.put(
+        world.function, Subscription('[{"type": "order.paid"}]', is_ordered=True)
+    )
+    update = structured(f"{TYPE_PREFIX}command.service.update", {"spec": {"ordered": True}}, subject="tp1/p1")
+
+    for message in (update, INVOKE):
+        assert "eventingDelivery to amqp" in error_text(
+            await client_of(world).post_event(message, "/events"), 400
+        )
+    assert (await Client(world.app).post_event(ORDER, "/foreign-events")).status_code == 202
+
+    assert (neighbours.bodies("/"), letters.store.call_count) == ([], 1)
+
+
 async def test_purge_needs_a_confirmation(deployed, neighbours, terminal):
     kn = await terminal(await deployed())
 
@@ -143,7 +205,7 @@ async def test_purge_needs_a_confirmation(deployed, neighbours, terminal):
 
     status, out, _ = await kn("backlog", "purge", "tp1/p1", "--yes")
     assert (status, out) == (0, "1,300 events deleted, 60 of them from the dead-letter queue\n")
-    assert neighbours.bodies("/queues/purge") == [{"function": "tp1/p1", "queues": [OWN_QUEUE]}]
+    assert neighbours.bodies("/queues/purge") == [{"function": "tp1/p1", "queues": OWN_QUEUES}]
 
 
 async def test_purge_is_audited(deployed):
@@ -183,7 +245,7 @@ async def test_events_of_a_deleted_function_never_reach_its_successor(deployed, 
     neighbours.is_down = False
     await world.deploy()
     await world.send(world.build_start())
-    assert neighbours.bodies("/queues/purge") == 3 * [{"function": "tp1/p1", "queues": [OWN_QUEUE]}]
+    assert neighbours.bodies("/queues/purge") == 3 * [{"function": "tp1/p1", "queues": OWN_QUEUES}]
 
 
 async def test_deletion_with_triggers_needs_no_purge(deployed, neighbours):

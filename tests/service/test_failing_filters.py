@@ -36,7 +36,9 @@ async def test_stored_filter_fails_alone_and_is_reported(expression, cause, make
         status = (await client_of(world).json("/functions/tp1/p1"))["status"]
         return [each for each in status["conditions"] if each["reason"] == "FilterFailed"]
 
-    assert [start["subject"] for start in world.starts.sent] == ["healthy", "p1"]
+    # An invalid entry matches nothing. One that fails gives the local Broker a start event to store.
+    missed = ["p1"] if expression is TOO_EXPENSIVE else []
+    assert [start["subject"] for start in world.starts.sent] == [*missed, "healthy", "p1"]
     (condition,) = await eventually_async(read_conditions)
     assert cause in condition["cause"]
     (listed,) = (await client_of(world).json("/functions"))["functions"]

@@ -293,7 +293,7 @@ async def test_consumer_builds_the_same_start_event_as_the_service(world, mode):
         RoutingDecision.decode(response.content),
         parse_routable(sent["headers"], sent["content"]),
     )
-    (built,) = Subscriptions(REAL).start_messages(routable, decision.functions)
+    (built,) = Subscriptions(REAL).start_messages(routable, decision.audience)
     assert (json.loads(built.body), decision.is_reusable, started(world)) == (published, True, [])
 
 
@@ -308,7 +308,7 @@ async def test_decision_is_reusable_unless_a_filter_reads_other_attributes(tenan
 
     response = await client_of(world, {}).post_event(binary(**INVOICE), CUSTOM_EVENTS_PATH, accept=MEDIA_TYPE)
 
-    assert RoutingDecision.decode(response.content) == ((FunctionId("tp1", "mail"),), is_reusable)
+    assert RoutingDecision.decode(response.content) == (((FunctionId("tp1", "mail"),), {}), is_reusable)
 
 
 async def test_consumer_learns_which_types_have_no_subscribers(world):

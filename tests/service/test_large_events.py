@@ -19,6 +19,7 @@ from automation.events.stored_data import Reference
 from automation.invocations.routing_decisions import MEDIA_TYPE, FanOut
 from automation.invocations.start_events import TraceContext, start_attributes
 from automation.invocations.subscribers import Subscription
+from components.settings.delivery import DeliverySettings
 from components.settings.functions import FunctionSettings
 from kn_common.system import REAL
 from service.dead_letters.rest import replay_permission
@@ -43,6 +44,7 @@ def world(make, other_program):
         "functions": FunctionSettings(shared_sources=("chain",)),
         "function_url": f"{other_program.url}/{{name}}",
         "triggers": False,
+        "delivery": DeliverySettings(eventing_stored_data=True),
     }
     parts = {"broker": AsyncMock(close=lambda: None), "fan_out": AsyncMock()}
     world = make(holder="rights=deploy", max_body_bytes=MAX_API_BYTES, settings=settings, parts=parts)
@@ -67,9 +69,9 @@ async def publish(world, message):
 async def test_shared_block_is_stored_with_its_text(message, world):
     request = await publish(world, message)
 
-    response = await Client(world.app).get(f"/event-data/{request.reference.key}")
+    response = await Client(world.app).get(f"/event-data/{Reference.decode(request.content.data).key}")
 
-    assert (request.functions, response.content) == ((PARSER,), BLOCK)
+    assert (request.audience.functions, response.content) == ((PARSER,), BLOCK)
 
 
 @cases(
@@ -118,7 +120,7 @@ async def test_filter_on_the_content_type_does_not_depend_on_the_size(world):
 
 
 async def test_trigger_delivers_a_reference_from_before_a_switch_with_its_data(world, other_program):
-    reference = (await publish(world, block_event())).reference
+    reference = Reference.decode((await publish(world, block_event())).content.data)
     other_program.handler = lambda request: Response(200, headers={"connection": "close"})
 
     async def deliver(reference):

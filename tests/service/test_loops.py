@@ -51,8 +51,8 @@ class Application:
     async def route(self, event):
         routable = parse_routable(event["headers"], event["content"]) if self.has_consumer else None
         if routable:
-            functions = self.world.automation.subscribers.matching(routable.event.attributes)
-            starts = Subscriptions(REAL).start_messages(routable, functions)
+            audience = self.world.automation.subscribers.find_audience(routable.event.attributes)
+            starts = Subscriptions(REAL).start_messages(routable, audience)
             return [json.loads(start.body) for start in starts]
         response = await client_of(self.world, {}).post_event(event, "/foreign-events")
         if response.status_code != 202:

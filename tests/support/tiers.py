@@ -102,6 +102,7 @@ GATE_PATHS = (
     "tests/rabbitmq/test_consumer.py",
     "tests/rabbitmq/test_dead_letter_sink.py",
     "tests/rabbitmq/test_delivery_contract.py",
+    "tests/rabbitmq/test_ordered_delivery.py::test_events_of_all_kinds_run_in_order_through_failures_and_kills",
     "tests/rabbitmq/test_stored_data.py::test_every_result_is_right_through_kills_and_a_failing_bucket",
     "tests/rabbitmq/test_topology.py",
     "tests/service/test_fair_routes.py",

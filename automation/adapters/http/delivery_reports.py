@@ -29,10 +29,7 @@ class HttpDeliveryReports:
         try:
             document = json.loads(response.data)
             backlogs = {
-                entry["name"]: Backlog(
-                    events=entry["events"], age_seconds=entry["age_seconds"], full=entry["full"]
-                )
-                for entry in document["backlogs"]
+                each["name"]: Backlog.from_json({"error": None} | each) for each in document["backlogs"]
             }
             return DeliveryReport(
                 backlogs=backlogs,

@@ -30,6 +30,8 @@ from components.event_paths import FAN_OUT_PATH
 
 BROKER_TIMEOUT_SECONDS: Final = 10.0
 """Timeout of one request to the Broker."""
+_FAN_OUT_TIMEOUT_SECONDS: Final = 25.0
+"""Without stored data, RabbitMQ first stores a copy for each subscriber."""
 
 _SCHEDULER_POLICY: Final = BreakerPolicy(failures=5, open_seconds=60.0)
 
@@ -108,14 +110,11 @@ def create_trigger_sink(settings: AutomationSettings) -> FailFastSink:
 
 
 def create_fan_out_sink(settings: AutomationSettings) -> FailFastSink | None:
-    """Return the consumer's sink for events with stored data, or None if no data is stored.
-
-    During a switch, Triggers may deliver what the consumer has queued.
-    """
-    if settings.triggers or not settings.delivery.eventing_stored_data:
+    """Return the consumer's sink that queues an event for its subscribers, or None with Triggers."""
+    if not settings.sends_to_consumer:
         return None
     url = urljoin(settings.delivery.broker_uri, FAN_OUT_PATH)
-    return FailFastSink(url, BROKER_TIMEOUT_SECONDS, connections=1)
+    return FailFastSink(url, _FAN_OUT_TIMEOUT_SECONDS, connections=1)
 
 
 def create_outbox(settings: AutomationSettings) -> Outbox:

@@ -18,7 +18,7 @@ from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
 from automation.invocations.subscribers import Subscription
 from automation.ports import Json
 from automation.settings import AutomationSettings
-from components.manifests.function import ANSWERS, ON, config_name
+from components.manifests.function import ANSWERS, ON, ORDERED, config_name
 from kn_common.kubernetes_client.rest import Gone
 
 _SUBSCRIBER_SELECTOR: Final = f"{ON},{HAS_FUNCTION_LABELS}"
@@ -85,5 +85,5 @@ class KubernetesSubscriptions(NamespaceClient):
 def _parse_subscription(service: Mapping[str, Any]) -> tuple[FunctionId, Subscription]:
     annotations = service["metadata"].get("annotations") or {}
     return FunctionId.from_labels(service), Subscription(
-        annotations.get(ON, ""), annotations.get(ANSWERS, "")
+        annotations.get(ON, ""), annotations.get(ANSWERS, ""), ORDERED in annotations
     )

@@ -9,7 +9,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from automation.consumer.backoff import compute_delay
+from automation.consumer.ordered_failures import Head
 from automation.events.filters import Filter
+from components.manifests.function_defaults import RETRY_SECONDS
 from local.emulator.eventing.delivery import Delivery, Route
 from local.emulator.eventing.messages import Message
 from local.emulator.eventing.retries import PolicyError
@@ -26,14 +29,19 @@ REQUEUE_SECONDS = 10.0
 class TriggerQueue:
     """A Trigger's FIFO queue with limited parallelism. Runs on one event loop and never blocks.
 
-    `deliver` processes one message completely.
+    `deliver` returns whether it has finished a message. With an ordered route, it gets the message's Head,
+    and an unfinished message stays first.
     """
 
-    def __init__(self, deliver: Callable[[int, Message, Route], Coroutine[Any, Any, None]]) -> None:
+    def __init__(
+        self, deliver: Callable[[int, Message, Route, Head | None], Coroutine[Any, Any, bool]]
+    ) -> None:
         self._deliver = deliver
         self._waiting: deque[tuple[int, Message, float]] = deque()
         """Each message with its number and the monotonic time at which it was queued."""
-        self._running: dict[asyncio.Task[None], int] = {}
+        self._running: dict[asyncio.Task[bool], int] = {}
+        self._head: Head | None = None
+        self._backoff: asyncio.TimerHandle | None = None
         self._route: Route | None = None
         self._parallelism = 1
         self._closed = False
@@ -45,7 +53,7 @@ class TriggerQueue:
 
     def configure(self, route: Route | None, parallelism: int) -> None:
         """Set the route and the maximum number of parallel deliveries. Without a route, messages wait."""
-        self._route, self._parallelism = route, parallelism
+        self._route, self._parallelism = route, 1 if route and route.is_ordered else parallelism
         self._dispatch()
 
     async def close(self, *, grace_seconds: float) -> None:
@@ -65,36 +73,71 @@ class TriggerQueue:
         self._closed = True
         for task in self._running:
             task.cancel()
-        return [*self._running.values(), *self.purge()]
+        return [*dict.fromkeys([*self._running.values(), *self.purge()])]
 
     def purge(self) -> list[int]:
-        """Drop the messages that wait, and return their numbers."""
+        """Drop the messages that wait, or that block an ordered route, and return their numbers."""
         numbers = [number for number, _, _ in self._waiting]
         self._waiting.clear()
+        if self._head:
+            numbers += (number for task, number in self._running.items() if task.cancel())
+            self._head = None
+            self._end_backoff()
         return numbers
 
     def describe_backlog(self) -> Json | None:
         """Return the size and age of the messages that wait, or None if there are none."""
-        if not self._waiting:
+        blocker = self._head and self._head.blocker
+        if not (self._waiting or blocker):
             return None
         return {
-            "events": len(self._waiting),
-            "age_seconds": time.monotonic() - self._waiting[0][2],
+            "events": len(self._waiting) + (len(self._running) if blocker else 0),
+            "age_seconds": time.monotonic()
+            - (self._head.waiting_since if self._head else self._waiting[0][2]),
             "full": False,
+            **({"blocked_by": blocker.as_json()} if blocker else {}),
         }
 
     def _dispatch(self) -> None:
-        while self._waiting and len(self._running) < self._parallelism and self._route and not self._closed:
-            number, message, _ = self._waiting.popleft()
-            task = asyncio.create_task(self._deliver(number, message, self._route))
+        while (
+            self._waiting
+            and len(self._running) < self._parallelism
+            and self._route
+            and not (self._closed or self._backoff)
+        ):
+            number, message, queued_at = entry = self._waiting.popleft()
+            previous, self._head = (
+                self._head,
+                (self._head or Head(queued_at)) if self._route.is_ordered else None,
+            )
+            # A gap has had its dead letter, also if the route is no longer ordered.
+            head = self._head or (previous if previous and previous.is_gap else None)
+            task = asyncio.create_task(self._deliver(number, message, self._route, head))
             self._running[task] = number
-            task.add_done_callback(partial(self._end_delivery, message))
+            task.add_done_callback(partial(self._end_delivery, entry, self._head))
 
-    def _end_delivery(self, message: Message, task: asyncio.Task[None]) -> None:
-        number = self._running.pop(task)
-        if not task.cancelled() and (error := task.exception()):  # A full disk, for example.
+    def _end_delivery(
+        self, entry: tuple[int, Message, float], head: Head | None, task: asyncio.Task[bool]
+    ) -> None:
+        del self._running[task]
+        loop, error = asyncio.get_running_loop(), None if task.cancelled() else task.exception()
+        if error:  # A full disk, for example.
             _log.error("delivery failed unexpectedly; will retry", exc_info=error)
-            asyncio.get_running_loop().call_later(REQUEUE_SECONDS, self.put, number, message)
+        if error and not head:
+            loop.call_later(REQUEUE_SECONDS, self.put, *entry[:2])
+        elif head and head is self._head and not task.cancelled():
+            if error or not task.result():
+                self._waiting.appendleft(entry)
+                delay = REQUEUE_SECONDS if error else compute_delay(RETRY_SECONDS, max(1, head.failures))
+                self._backoff = loop.call_later(delay, self._end_backoff)
+            else:
+                self._head = None
+        self._dispatch()
+
+    def _end_backoff(self) -> None:
+        if self._backoff:
+            self._backoff.cancel()
+        self._backoff = None
         self._dispatch()
 
 
@@ -181,7 +224,16 @@ class BrokerQueues:
             self.remove_trigger(name)
         self._journal.remove()
 
-    async def _deliver(self, name: str, number: int, message: Message, route: Route) -> None:
-        if reply := await self._delivery.deliver(message, route):
+    async def _deliver(
+        self, name: str, number: int, message: Message, route: Route, head: Head | None
+    ) -> bool:
+        is_finished, reply = True, None
+        if head is None:
+            reply = await self._delivery.deliver(message, route)
+        elif route.is_ordered:
+            is_finished, reply = await self._delivery.attempt_in_order(message, route, head)
+        if reply:
             self.publish(reply)
-        self._journal.ack(number, name)
+        if is_finished:
+            self._journal.ack(number, name)
+        return is_finished

@@ -7,7 +7,13 @@ import logging
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
+from automation.consumer.http_client import HttpResponse
+from automation.consumer.ordered_failures import Head, name_gap, reveal_failure
+from automation.dead_letters.causes import describe_missed
 from automation.dead_letters.outcomes import build_local_outcome
+from automation.events.model import FunctionId
+from automation.events.outcome_events import InvocationIds
+from components.event_paths import MISSED_HEADER
 from local.emulator.eventing.messages import InvalidEventError, Message, decode, is_event
 from local.emulator.eventing.retries import Policy, Response
 from local.emulator.eventing.sender import Sender
@@ -25,6 +31,9 @@ class Route:
     subscriber: str
     dead_letter_sink: str | None
     policy: Policy
+    function: FunctionId | None = None
+    """The function whose Trigger it is."""
+    is_ordered: bool = False
 
 
 class Delivery:
@@ -46,10 +55,44 @@ class Delivery:
 
     async def deliver(self, message: Message, route: Route) -> Message | None:
         """Deliver a message, or send it to the dead letter sink. Return the subscriber's reply, if any."""
-        response, reply_event = await self._attempt(message, route.subscriber, route.policy)
+        reason = message.headers.get(MISSED_HEADER)
+        message = replace(message, headers={k: v for k, v in message.headers.items() if k != MISSED_HEADER})
+        if reason and route.function:
+            status, body = describe_missed(reason)
+            response, reply_event = Response(status, {}, body), None
+        else:
+            response, reply_event = await self._attempt(message, route.subscriber, route.policy)
         if not response.is_success:
             dead_letter = await self._dead_letter(message, response, route)
             reply_event = reply_event or self._build_outcome(dead_letter)
+        return await self._to_reply(message, reply_event, route)
+
+    async def attempt_in_order(
+        self, message: Message, route: Route, head: Head
+    ) -> tuple[bool, Message | None]:
+        """Make one attempt, as the consumer does. Return whether it succeeded, and what to publish."""
+        assert route.function
+        attributes = message.decode_attributes()
+        if head.is_gap:
+            return False, None
+        if reason := message.headers.get(MISSED_HEADER):
+            outcome = await self.deliver(message, route)
+            head.blocker = name_gap(route.function, attributes, reason)
+            return False, outcome
+        response, reply = _parse_reply(
+            await self._sender.send(route.subscriber, message, route.policy.timeout)
+        )
+        result = await reveal_failure(
+            HttpResponse(max(0, response.status), dict(response.headers), response.body)
+        )
+        if not result.is_success:
+            ids, reply = InvocationIds.read(route.function, attributes), None
+            if failure := head.record_failure(ids, result, route.policy.retry, now()):
+                with contextlib.suppress(InvalidEventError):  # The sender chose the IDs in it.
+                    reply = decode(failure.headers, failure.body)[0]
+        return result.is_success, await self._to_reply(message, reply, route)
+
+    async def _to_reply(self, message: Message, reply_event: Message | None, route: Route) -> Message | None:
         reply = reply_event and message.with_reply(reply_event)
         if reply is None or reply.hops > 0:
             return reply

@@ -21,12 +21,13 @@ from cloudevents.core.v1.event import CloudEvent
 from automation.events.field_readers import header_attributes
 from automation.events.http_binding import BATCH, PREFIX, STRUCTURED, is_json, is_structured, media_type
 from automation.events.json_members import read_items, read_members
+from components.event_paths import MISSED_HEADER
 from local.emulator.objects import Json
 
 TTL = "knativebrokerttl"
 """The extension in which Knative's brokers count hops. Subscribers never see it."""
 MAX_HOPS = 255
-_FORWARDED_HEADERS = ("traceparent", "tracestate", "x-request-id")
+_FORWARDED_HEADERS = ("traceparent", "tracestate", "x-request-id", MISSED_HEADER)
 _MAX_BATCH = 1000
 _TIME = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d):(?:[0-5]\d|60)(?:\.\d+)?(Z|[+-]\d\d:\d\d)", re.ASCII)
 

@@ -1,12 +1,15 @@
 """Statuses of Brokers, Triggers and PingSources, with Knative's conditions and their destinations' URLs."""
 
 import base64
+import contextlib
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 from urllib.parse import urljoin, urlsplit
 
 from automation.events.cron import parse
 from automation.events.filters import Filter, InvalidFilter, all_of, parse_filter
+from automation.events.model import FunctionId
+from components.manifests.function import ORDERED, PAUSED
 from local.emulator.apiserver.errors import not_found
 from local.emulator.apiserver.kinds import BROKER, KSERVICE, SERVICE, Kind, kind_of
 from local.emulator.eventing.broker import DEFAULT_PARALLELISM, parallelism_of
@@ -55,7 +58,11 @@ def view_trigger(find: Lookup, trigger: Json) -> TriggerView:
         event_filter = compile_filter(spec)
         policy = compile_policy(trigger_delivery, inherited)
         parallelism = parallelism_of(trigger)
-        route = Route(subscriber, sink, policy) if subscriber else None
+        order = (trigger["metadata"].get("annotations") or {}).get(ORDERED)
+        if subscriber and order != PAUSED:
+            route = Route(
+                subscriber, sink, policy, function := _find_function(trigger), bool(function and order)
+            )
     except InvalidFilter as error:
         subscribed = Condition("SubscriptionReady", "False", "FilterNotSupported", str(error))
     except PolicyError as error:
@@ -70,6 +77,13 @@ def view_trigger(find: Lookup, trigger: Json) -> TriggerView:
     return TriggerView(
         status, event_filter if broker and subscribed.status == "True" else None, route, parallelism
     )
+
+
+def _find_function(trigger: Json) -> FunctionId | None:
+    with contextlib.suppress(KeyError):
+        function = FunctionId.from_labels(trigger)
+        return function if function.name == trigger["metadata"]["name"] else None
+    return None
 
 
 def compile_filter(spec: Json) -> Filter:

@@ -96,16 +96,14 @@ def test_reads_structured_and_encoded_attributes():
 
 async def test_publishes_by_type_or_asks_for_resend():
     publisher = AsyncMock(**{"publish.side_effect": [None, OSError("reset"), QueueFull()]})
-    event, ingress = (
-        parse_http_event(EVENT.items(), b"{}"),
-        Ingress(create_replica(ROUTES, publisher), "events"),
-    )
-    await ingress.publish(event)
+    event, replica = parse_http_event(EVENT.items(), b"{}"), create_replica(ROUTES, publisher)
+    ingress = Ingress(replica, Deliveries(replica), "events")
+    await ingress.publish(event, {})
     sent, exchange = publisher.publish.await_args.args
     assert (sent.body, exchange, sent.routing_key) == (b"{}", "events", "order.paid")
     for _ in range(2):
         with pytest.raises(DependencyUnavailable, match="resend it"):
-            await ingress.publish(event)
+            await ingress.publish(event, {})
 
 
 def test_reply_with_long_type_and_content_type_fits_amqp():

@@ -18,7 +18,12 @@ from automation.events.http_binding import STRUCTURED
 from automation.events.http_event import parse_http_event
 from automation.events.model import FunctionId
 from automation.events.outcome_events import SUCCESS
-from automation.invocations.routing_decisions import MEDIA_TYPE, NO_SUBSCRIBERS_HEADER, RoutingDecision
+from automation.invocations.routing_decisions import (
+    MEDIA_TYPE,
+    NO_SUBSCRIBERS_HEADER,
+    Audience,
+    RoutingDecision,
+)
 from automation.invocations.start_events import TraceContext, start_events
 from kn_common.system import REAL
 from tests.automation.consumer.test_consumer import ROUTES, message
@@ -48,7 +53,7 @@ def test_start_event_equals_that_of_the_control_plane_and_is_routed_without_its_
     )
     (expected,) = start_events(parse_http_event(headers.items(), body), FUNCTIONS, trace)
 
-    (start,) = Subscriptions(REAL).start_messages(parse_routable(headers, body), FUNCTIONS)
+    (start,) = Subscriptions(REAL).start_messages(parse_routable(headers, body), Audience(FUNCTIONS))
 
     assert messages.event_attributes(start) == header_attributes(expected.headers)
     assert start.content_type == expected.content_type == "application/json"
@@ -84,7 +89,9 @@ async def test_simultaneous_responses_share_only_a_quick_decision_that_nothing_s
 )
 async def test_full_subscriber_pauses_the_senders_of_its_own_tenant(tenant, subscribers, is_paused):
     functions = tuple(FunctionId(name, f"f{number}") for number, name in enumerate(subscribers))
-    decision = HttpResponse(200, {"content-type": MEDIA_TYPE}, RoutingDecision(functions, True).encode())
+    decision = HttpResponse(
+        200, {"content-type": MEDIA_TYPE}, RoutingDecision(Audience(functions), True).encode()
+    )
     replica = Replica(
         Mock(), DispatcherConfig(queue="events", routes=ROUTES, reply_exchange="replies"), Mock()
     )

@@ -17,7 +17,7 @@ from automation.events.http_event import parse_http_event
 from automation.events.model import FunctionId
 from automation.events.outcome_events import SUCCESS
 from automation.functions.waiting_outcomes import RETENTION_SECONDS, OutcomeRoom
-from components.event_paths import CALLBACK_RECEIVER_HEADER
+from components.event_paths import ACCEPTED_HEADER, CALLBACK_RECEIVER_HEADER
 from tests.automation.consumer.test_consumer import BUILD, EVENT, ROUTES, START, create_replica, message
 from tests.automation.tables import cases
 
@@ -61,12 +61,12 @@ def test_room_decides_whose_events_are_accepted_and_run(sizes, admitted, running
 async def test_senders_get_429_once_room_is_short(attributes, is_accepted, replica):
     fill(replica, acme=0.5, b=7.5)
     headers = EVENT | {f"ce-{name}": value for name, value in attributes.items()}
-    ingress, event = Ingress(replica, "events"), parse_http_event(headers.items(), b"{}")
+    ingress, event = Ingress(replica, Deliveries(replica), "events"), parse_http_event(headers.items(), b"{}")
 
     if not is_accepted:
         with pytest.raises(OutcomesFull):
-            await ingress.publish(event)
-    await ingress.publish(event, is_accepted=not is_accepted)
+            await ingress.publish(event, {})
+    await ingress.publish(event, {} if is_accepted else {ACCEPTED_HEADER: "true"})
 
     replica.publisher.publish.assert_awaited_once()
 

@@ -99,3 +99,14 @@ def test_rebuild_for_rollback_takes_effect_only_if_it_succeeds():
 def test_durable_function_cannot_set_retries():
     with pytest.raises(InvalidEvent, match="a durable function retries its steps"):
         RUNNING.after(configure(retry_attempts=2), configure(durable=Durable()))
+
+
+@pytest.mark.parametrize(
+    ("other", "problem"),
+    [({"durable": Durable()}, "its runs overlap"), ({"retry_attempts": 2}, "until it succeeds")],
+)
+def test_ordered_function_rejects_what_would_break_its_order(other, problem):
+    changes = configure(ordered=True), configure(**other)
+    for first, second in (changes, changes[::-1]):
+        with pytest.raises(InvalidEvent, match=f"spec.ordered: .*{problem}"):
+            RUNNING.after(first, second)

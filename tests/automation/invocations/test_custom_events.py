@@ -60,7 +60,8 @@ async def route(message, refusal=None, unknown=None, trigger=None, letters=None)
         FunctionTriggers(trigger),
         letters,
         on_loop=Mock(),
-        stored_events=Mock(),
+        fan_outs=None,
+        keeps_order=False,
         sends_to_consumer=False,
     )
     with contextlib.closing(events):

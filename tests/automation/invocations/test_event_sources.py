@@ -43,13 +43,14 @@ async def receives(entry, sender, tenant=None, find=None):
             Mock(),
             Mock(),
             on_loop=Mock(),
-            stored_events=Mock(),
+            fan_outs=None,
+            keeps_order=False,
             sends_to_consumer=False,
         )
     ) as router:
-        functions = await router.subscribers_of(event)
-        assert (await router.decide(event)).functions == tuple(functions)
-    return functions == [receiver]
+        audience = await router.find_audience(event)
+        assert (await router.decide(event)).audience == audience
+    return audience.functions == (receiver,)
 
 
 def selecting(source):

@@ -12,7 +12,8 @@ from automation.events import stored_data
 from automation.events.event_content import Content
 from automation.events.model import FunctionId
 from automation.events.stored_data import Reference
-from automation.invocations.routing_decisions import FanOut
+from automation.invocations.fan_outs import FanOuts
+from automation.invocations.routing_decisions import Audience, FanOut
 from automation.invocations.start_events import TraceContext, start_attributes
 from automation.invocations.stored_events import RENEWAL_SECONDS, WRITE_SECONDS, StoredEvents
 from automation.outbox.sinks import EventNotAccepted
@@ -31,15 +32,19 @@ class Platform:
         self.objects, self.has_room = {}, True
         self.bucket = Mock(get=self.objects.get, put=Mock(side_effect=self.put))
         self.consumer = AsyncMock()
-        self.events = StoredEvents(self.bucket, self.consumer, lambda: self.has_room, REAL)
+        self.events = StoredEvents(self.bucket, lambda: self.has_room, REAL)
 
     def put(self, key, data, _):
         self.objects[key] = data
 
     async def publish(self, content=BLOCK):
-        """Returns the consumer's request, or None if the event keeps its data."""
-        is_queued = await self.events.publish(ATTRIBUTES, content, FUNCTIONS)
-        return FanOut.decode(self.consumer.send_async.call_args.args[0].body) if is_queued else None
+        """Returns the reference that the consumer gets, or None if the event keeps its data."""
+        fan_outs = FanOuts(self.consumer, self.events, lambda _: None)
+        if not await fan_outs.send(ATTRIBUTES, content, Audience(FUNCTIONS), is_shared=True):
+            return None
+        request = FanOut.decode(self.consumer.send_async.call_args.args[0].body)
+        assert (request.attributes, request.audience.functions) == (ATTRIBUTES, FUNCTIONS)
+        return Reference.decode(request.content.data)
 
 
 @pytest.fixture
@@ -49,9 +54,8 @@ async def platform():
 
 
 async def test_data_is_stored_once_for_all_subscribers(platform):
-    attributes, reference, functions = await platform.publish()
+    reference = await platform.publish()
 
-    assert (attributes, functions) == (ATTRIBUTES, FUNCTIONS)
     assert platform.objects == {stored_data.FOLDER + reference.key: BLOCK.data}
     assert await platform.events.restore(reference.encode()) == BLOCK
 
@@ -87,7 +91,7 @@ async def test_only_a_consumer_that_has_queued_nothing_leads_to_copies(platform)
 
 
 async def test_reads_renew_the_data_once_a_day(platform):
-    key, writes = (await platform.publish()).reference.key, []
+    key, writes = (await platform.publish()).key, []
     for _ in range(5):
         await asyncio.sleep(0.6 * RENEWAL_SECONDS)
         await asyncio.gather(platform.events.read(key), platform.events.read(key))
@@ -98,7 +102,7 @@ async def test_reads_renew_the_data_once_a_day(platform):
 
 
 async def test_failed_renewal_fails_no_read_and_is_repeated(platform):
-    key = (await platform.publish()).reference.key
+    key = (await platform.publish()).key
     platform.bucket.put.side_effect = DependencyUnavailable("down")
     await asyncio.sleep(2 * RENEWAL_SECONDS)
     for _ in range(2):
@@ -118,7 +122,7 @@ async def test_only_stored_data_can_be_read(platform):
 
 async def test_failure_is_reported_with_the_context_id_of_the_stored_data(platform):
     data = json.dumps({"nested": {"contextId": "no"}, "contextId": "run-1"}).encode().ljust(40_000)
-    reference = (await platform.publish(Content("application/json", data))).reference
+    reference = await platform.publish(Content("application/json", data))
     trace = TraceContext(correlation_id="c", traceparent=None, tracestate="")
     attributes = {
         name: value for name, value in start_attributes(FUNCTIONS[0], ATTRIBUTES, trace).items() if value

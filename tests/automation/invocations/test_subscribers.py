@@ -1,6 +1,7 @@
 """Matching of events to subscribers by filter and tenant, and detection of chains and cycles."""
 
 import contextlib
+import hashlib
 import json
 import queue
 from unittest.mock import Mock
@@ -82,6 +83,24 @@ def test_error_in_a_filter_is_reported_only_for_events_that_the_function_may_see
 
     assert (index.matching(unexpected), index.matching_in_other_tenants(unexpected)) == ([A], [])
     assert [call.args[:2] for call in report.call_args_list] == [(B, unexpected)]
+    functions, missed = index.find_audience(unexpected)
+    assert (functions, [*missed]) == ((A, B), [B])
+
+
+def test_hundred_wallets_can_be_searched_in_the_contracts_of_a_block():
+    addresses = [f"0x{hashlib.sha1(b'%d' % number).hexdigest()}" for number in range(400)]
+    expression = " OR ".join(f"accounts LIKE '%{wallet}%'" for wallet in addresses[300:])
+    index = subscribers({A: [PAID | {"filters": [{"cesql": expression}]}]})
+
+    for accounts, expected in ((addresses[:300], ()), ([*addresses[:300], addresses[-1]], (A,))):
+        assert index.find_audience(event(accounts=",".join(accounts))) == (expected, {})
+
+
+def test_substring_search_is_charged_for_its_worst_case():
+    expression = " OR ".join(f"accounts LIKE '%{'a' * length}ba%'" for length in range(90, 99))
+    index = subscribers({A: [PAID | {"filters": [{"cesql": expression}]}]})
+
+    assert [*index.find_audience(event(accounts="a" * 29_000)).missed] == [A]
 
 
 def test_unsubscribed_type_is_rejected_early():

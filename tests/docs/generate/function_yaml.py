@@ -182,6 +182,7 @@ FIELDS: Final = {
         "../reference/dockerfiles.md#protocols",
     ),
     **_scalar("timeoutSeconds", "timeoutSeconds: 30", "../reference/retries.md#timeouts"),
+    **_scalar("ordered", "ordered: true", "../reference/ordered-delivery.md"),
     "env": Field(
         _NONE,
         "env: [{name: MODE, value: fast}, "

@@ -13,6 +13,7 @@ from components.manifests.observability.promql import (
     selector,
     with_label_from_queue,
 )
+from components.manifests.rabbitmq_topology import ORDERED_EVENTS
 from components.naming import FUNCTION
 
 DEPTH = "rabbitmq_detailed_queue_messages"
@@ -53,7 +54,9 @@ def queued_events(scope: Scope) -> str:
     depth = f"max by (queue) ({scope.broker(DEPTH, scope.trigger_queues)})"
     depth += f" unless on (queue) ({replaced} or {idle_leader})"
     depth = with_label_from_queue(depth, "function", rf"{re.escape(scope.namespace)}\.({FUNCTION}.+)\.[^.]+")
-    return with_label_from_queue(depth, "function", scope.backlog_queues(f"({FUNCTION}.+)"))
+    return with_label_from_queue(
+        depth, "function", scope.backlog_queues(f"(?:{ORDERED_EVENTS})?({FUNCTION}.+)")
+    )
 
 
 def _consumers(scope: Scope) -> str:

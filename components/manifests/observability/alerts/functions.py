@@ -83,6 +83,14 @@ def alerts(scope: Scope) -> Iterator[Alert]:
             f"than they arrive. {_describe_backlog_age(scope)}",
             command=GET,
         )
+    yield Alert(
+        name="FunctionBlocked",
+        when=_max_by_function(scope.ours("knative_lambda_function_blocked")),
+        lasts="2m",
+        summary=f"{NAME} is ordered, and has stopped at an event that fails or that it has missed. "
+        + _describe_backlog_age(scope),
+        command=GET,
+    )
     # A quantile never exceeds the last bucket's bound, so compare counts to detect a median above it.
     name, by = "knative_lambda_function_duration_seconds", ("function", "name")
     within = rate(scope.ours(f"{name}_bucket", bound(_SLOW_SECONDS)), "10m", *by)

@@ -555,6 +555,24 @@
   labels: {function: lambda-a-b}
   fires: ["101 events are queued for lambda-a-b, which processes them more slowly than they arrive. Their age is unknown."]
   next: kn-lambda ls
+- alert: FunctionBacklog
+  severity: warning
+  case: the function is ordered
+  series:
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-events-dev-backlog-of-ordered:lambda-a-b"}: (100|101)x20
+  at: 10m
+  labels: {function: lambda-a-b}
+  fires: ["101 events are queued for lambda-a-b, which processes them more slowly than they arrive. Their age is unknown."]
+  next: kn-lambda ls
+- alert: FunctionBlocked
+  case: both replicas of the consumer know the blocking event
+  series:
+    knative_lambda_function_blocked{$ours,$ab,pod="1..2"}: (_|1)x9
+    knative_lambda_backlog_age_seconds{$ours,function="lambda-a-b",pod="1..2"}: 150x9
+  at: 2m
+  labels: {function: lambda-a-b, name: a/b}
+  fires: ["a/b is ordered, and has stopped at an event that fails or that it has missed. The oldest has waited for 2m 30s."]
+  next: kn-lambda describe a/b
 - alert: ParserConsistentlySlow
   case: most calls of ten minutes take longer than half a minute; Prometheus 2 and 3 write the bound differently
   series:
