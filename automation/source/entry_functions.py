@@ -1,8 +1,8 @@
 """Finds a project's entry functions, among which `handler_selection` chooses. No code is run.
 
-An entry function can take an event. It is named `handler`, or has a fallback name such as `parse`. A fallback
-counts only if its file has a conventional name, is the main file of package.json, is the only source file, is
-running, or imports a file with an entry function. The names of parameters are never read.
+An entry function can take an event. It is named `handler`, or has a fallback name such as `parse`. If a file
+with a conventional name defines one, a fallback in another file counts only if it is running, or its file
+imports a file with an entry function. The names of parameters are never read.
 """
 
 import contextlib
@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 from typing import Final, NamedTuple
 
-from automation.source import go_handlers, handler_files, nodejs_build_scripts, python_applications
+from automation.source import go_handlers, handler_files, name_uses, nodejs_build_scripts, python_applications
 from automation.source.code import CHUNK_BYTES, Code
 from automation.source.entry_points import AmbiguousEntryPoint
 from automation.source.handler_files import DEFAULT_HANDLER, SCRIPTS, TYPESCRIPT
@@ -84,7 +84,7 @@ class Search:
         )
         self._expected = expected = list(filter(None, (running.path, *named)))
         nested = sorted(filter(_NESTED_ENTRY.fullmatch, code))[:_MAX_NESTED_FILES]
-        paths = self._without_copies([*expected, *list_source_files(code)])
+        self._paths = paths = self._without_copies([*expected, *list_source_files(code)])
         self._nested = self._without_copies([*paths, *nested])[len(paths) :]
         self._code, self._parsed, mentioning = _read_sources(code, [*paths, *self._nested])
         self._modules = Modules(self._code)
@@ -97,12 +97,16 @@ class Search:
         """All functions with such a name, including the fallbacks that do not count."""
         self.running = self._find_running(running)
         """The function that the deployed handler calls in this code, if it has one."""
-        self.entries = self._list_entries()
-        """The functions that count."""
 
-    def _list_entries(self) -> list[EntryFunction]:
+    @functools.cached_property
+    def entries(self) -> list[EntryFunction]:
+        """The functions that count."""
         found = [each for each in self.functions if each.is_handler or self._is_expected(each)]
         found = found or [each for each in self.functions if each.path == self._by_name]
+        own = [each for each in self.functions if not each.is_imported]
+        if not any(self._is_entry_file(each.path) for each in own) and (found or self._has_unimported(own)):
+            # Imported ones compete too, because only an import by a `handler` shows which one is the helper.
+            found = list(dict.fromkeys([*found, *own]))
         counted, modules = set(found), {each.module for each in found}
         found += [
             each
@@ -113,6 +117,17 @@ class Search:
             # These files may belong to a vendored package, so they cannot compete with a `handler`.
             found += [each for path in self._nested for each in self._list_functions(path) if each.is_handler]
         return [each for each in found if each == self.running or not self._is_duplicate(each, found)]
+
+    def _has_unimported(self, functions: Sequence[EntryFunction]) -> bool:
+        """Return whether nothing imports the top-level file of one, and no likelier file is unused too."""
+        paths = {each.path for each in functions if "/" not in each.path}
+        unused = set(self._paths).difference(*map(self._list_imports, self._paths)) if paths else set()
+        return bool(paths & unused) and not any(map(self._may_be_entry, unused))
+
+    def uses(self, user: EntryFunction, used: EntryFunction) -> bool:
+        """Return whether a function uses another one of its file."""
+        path = user.path if user.path in self._code else self._find_source(user.path)
+        return name_uses.uses(self._code, self._modules, path, user.name, used.name)
 
     def _is_expected(self, function: EntryFunction) -> bool:
         is_go = function.path.endswith(".go")  # A package has no name that could show more.

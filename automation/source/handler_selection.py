@@ -6,7 +6,8 @@ applies to the project's `entry_functions` decides:
 | The project | Entry point |
 |---|---|
 | Declares it | That one |
-| Has one entry function, or has them all in one file that defines `handler` | That one, or that `handler` |
+| Has one entry function | That one |
+| Has them all in one file, which defines a `handler` that the others do not use | That `handler` |
 | Has several, and a file that defines `handler` imports all other files that have one | That `handler` |
 | Has several, and the deployed function runs one of them | The running one |
 | Anything else | An error that lists them, with the setting for each |
@@ -87,7 +88,7 @@ def select(
         return Selection(replace(_to_handler(EntryFunction(*recorded[:2])), reason=reason), version)
     search = Search(code, language, by_name.entry if by_name and not program else "", recorded)
     if program and not search.running and not _has_own_handler(code, language, program, search):
-        unused = [each for each in search.entries if each.is_handler]
+        unused = [each for each in search.functions if each.is_handler and not each.is_imported]
         return Selection(program, DETECTION_VERSION, _describe_unused(code, unused))
     if not (by_name or search.running) and (not search.functions or _has_web_member(code, language)):
         raise rejection  # The caller serves that member, and not a script beside it.
@@ -135,11 +136,11 @@ def _list_choices(code: Code, search: Search) -> list[tuple[str, str]]:
 
 
 def _outranks(search: Search, handler: EntryFunction, other: EntryFunction) -> bool:
-    """Return whether a function is a `handler`, and another a fallback beside it or in an imported file."""
+    """Return whether a function is a `handler`, and another is beside it or in an imported file."""
     if not handler.is_handler:
         return False
     if handler.module == other.module:
-        return not (handler.is_imported or other.is_handler)
+        return not (handler.is_imported or other.is_handler or search.uses(other, handler))
     # A cycle does not show which file serves the other.
     return other.path in search.list_reached(handler.path) and handler.path not in search.list_reached(
         other.path

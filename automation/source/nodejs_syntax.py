@@ -4,6 +4,7 @@ The parser is tree-sitter, which also returns a tree for a file with syntax erro
 input, so the parser's time and memory are limited. The tree is walked once and without recursion.
 """
 
+import bisect
 import functools
 import itertools
 import time
@@ -39,6 +40,12 @@ _NAMES: Final = frozenset(
     )
 )
 _EXPORTS: Final = ("exports", "module.exports")
+_DECLARING_FIELDS: Final = {
+    "variable_declarator": "name",
+    "for_in_statement": "left",
+    "arrow_function": "parameter",
+    "required_parameter": "pattern",
+}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -100,6 +107,12 @@ def read_outline(source: bytes, *, is_typescript: bool) -> Outline:
     outline.has_errors = any(tree.has_error for tree in trees)
     outline.has_unknown_exports |= len(parts) > 1
     return outline
+
+
+def list_definitions(source: bytes, *, is_typescript: bool) -> Iterator[tuple[str, str | set[str]]] | None:
+    """Return a file's top-level names and exports as `name_uses.Definitions`, or None if it has errors."""
+    root = parse_script(source, is_typescript=is_typescript)
+    return None if root.has_error else _DefinitionReader(source).list_definitions(root)
 
 
 def parse_script(source: bytes, *, is_typescript: bool) -> "Node":
@@ -392,3 +405,53 @@ class _Reader:
         return Value(
             variable=variable, parameters=tuple(names), required=len(names) if required is None else required
         )
+
+
+class _DefinitionReader(_Reader):
+    """Finds the names that each definition reads. An export and a variable with its name count as one."""
+
+    def list_definitions(self, root: "Node") -> Iterator[tuple[str, str | set[str]]]:
+        self.read([root])
+        # Exports can be nested, so the tree is walked only once.
+        reads, declared = list[tuple[int, str]](), list[tuple[int, str]]()
+        for node in walk_tree(root):
+            if name := self._read_name(node):
+                reads.append((node.start_byte, name))
+            for local in _children(node) if node.type == "formal_parameters" else _list_declared(node):
+                declared.append((local.start_byte, self._text(local)))
+        declared.sort()
+
+        def select(names: list[tuple[int, str]], node: "Node") -> set[str]:
+            start, end = (bisect.bisect(names, (each, "")) for each in (node.start_byte, node.end_byte))
+            return {name for _, name in names[start:end]}
+
+        for name, value in (*self._list_top_level(root), *self._exports.items()):
+            if value:
+                yield name, self._read_name(value) or select(reads, value) - select(declared, value)
+
+    def _read_name(self, node: "Node") -> str:
+        """Return the variable or the export that an expression consists of, if any."""
+        if node.type == "member_expression":
+            owner, _, name = self._dotted_name(node).rpartition(".")
+            return name if owner in (*_EXPORTS, "this") else ""
+        return self._text(node) if node.type in _NAMES and node.type != "property_identifier" else ""
+
+    def _list_top_level(self, root: "Node") -> Iterator[tuple[str, "Node | None"]]:
+        for statement in _children(root):
+            node = statement.child_by_field_name("declaration") or statement
+            if name := node.child_by_field_name("name"):
+                yield self._text(name), node
+            elif node.type in ("lexical_declaration", "variable_declaration"):
+                for item in _children(node):
+                    value = _unwrap(item.child_by_field_name("value"))
+                    yield self._text(item.child_by_field_name("name")), value
+            elif node.type == "expression_statement":
+                # It assigns or changes the variable that it starts with, as in `decoders.log = handler`.
+                first = next((self._text(each) for each in walk_tree(node) if each.type in _NAMES), "")
+                if first in self._definitions:
+                    yield first, node
+
+
+def _list_declared(node: "Node") -> list["Node"]:
+    field_name = _DECLARING_FIELDS.get(node.type)
+    return node.children_by_field_name(field_name) if field_name else []

@@ -17,6 +17,7 @@ PARSE, PARSE_JS = "def parse(logs): ...\n", "exports.parse = (logs) => logs;\n"
 LAMBDA = "def lambda_handler(event, context): return parse(event)\n"
 IMPORT = "from parser import parse\n"
 HELPER, HELPER_JS = {"parser.py": PARSE}, {"parser.js": PARSE_JS}
+BLOCKS = {"blocks.py": PARSE}
 TRANSFER, TRANSFER_JS = {"transfer.py": PY}, {"transfer.js": JS}
 CALLS_HANDLER = "from transfer import handler\ndef parse(block): return [handler(each) for each in block]\n"
 HANDLER_TS = "import { decode } from './src';\nexport const handler = (event: any) => decode(event);"
@@ -40,7 +41,13 @@ def selected(files, **options):
 
 
 @cases(
-    any_file_name=({"app.py": PY, "decode.py": PARSE}, "app.py"),
+    any_file_name=({"app.py": f"import decode\n{PY}", "decode.py": PARSE}, "app.py"),
+    unimported_fallback=(
+        {"blocks.py": PARSE, "abi.py": "", "test_it.py": "import blocks"},
+        "blocks.py parse",
+    ),
+    fallback_with_helpers=({"blocks.py": f"import parser\n{PARSE}", "parser.py": ""}, "blocks.py parse"),
+    script_beside_conventional_file=({"main.py": PY, "backfill.py": "def main(argv): ..."}, "main.py"),
     only_source_file=({"blocks.py": PARSE, "test_it.py": PY}, "blocks.py parse"),
     package_main=(package("lib/a.js") | {"lib/a.js": PARSE_JS, "b.js": PARSE_JS}, "lib/a.js parse"),
     handler_beside_fallback=({"app.py": f"def main(path): ...\n{LAMBDA}"}, "app.py lambda_handler"),
@@ -131,7 +138,25 @@ def test_handler_that_imports_the_others_runs(files, entry):
     used_fallback=({"main.py": "from a import parse\ndef run(b): parse(b)", "a.py": PARSE}, "a.parse"),
     languages=(HELPER | {"index.js": JS}, "parser.parse index.handler"),
     go=({"a.go": go("Handle", "parse", package="main")}, "a.Handle a.parse"),
-    fallback_that_does_not_count=({"blocks.py": PARSE, "abi.py": ""}, "blocks.parse"),
+    unrelated_handler=(BLOCKS | {"errors.py": PY}, "blocks.parse errors.handler"),
+    unrelated_script=({"blocks.js": PARSE_JS, "errors.js": JS}, "blocks.parse errors.handler"),
+    unrelated_in_src=({"src/blocks.py": PARSE, "src/errors.py": PY}, "blocks.parse errors.handler"),
+    imported_by_a_script=(
+        BLOCKS | {"errors.py": PY, "run.py": "import blocks"},
+        "blocks.parse errors.handler",
+    ),
+    imported_by_a_fallback=(
+        BLOCKS | {"cli.py": "import blocks\ndef main(argv): ..."},
+        "blocks.parse cli.main",
+    ),
+    handler_is_only_passed_on=(
+        BLOCKS | TRANSFER | {"main.py": "from transfer import handler"},
+        "blocks.parse main.handler transfer.handler",
+    ),
+    script_beside_unknown_function=(
+        {"parser.py": "def run(b): ...", "cli.py": "def main(a): ..."},
+        "cli.main",
+    ),
 )
 def test_anything_else_is_rejected_with_settings_that_work(files, expected):
     try:
@@ -142,6 +167,74 @@ def test_anything_else_is_rejected_with_settings_that_work(files, expected):
     assert sorted(listed) == sorted(expected.split())
     for setting in listed:
         assert select(code(files), named=setting).handler.name_for_wrapper(files) == setting
+
+
+HANDLER_JS = "function handler(log) {}\nexports.handler = handler;\n"
+HANDLER_MJS = "export const handler = (log) => log;\n"
+HANDLER_GO = go("Handler")
+PADDING = "\n" * 300_000
+
+
+@cases(
+    call=("a.py", f"{PY}def parse(b): return [handler(log) for log in b]"),
+    argument=("a.py", f"{PY}def main(b): return list(map(handler, b))"),
+    indirect=("a.py", f"{PY}class A:\n  def run(self, b): handler(b)\ndef parse(b): A().run(b)"),
+    table=("a.py", f"{PY}ALL = dict(log=handler)\ndef parse(b): ALL['log'](b)"),
+    filled_table=("a.py", f"{PY}ALL = []\nALL.append(handler)\ndef parse(b): ALL[0](b)"),
+    default=("a.py", f"{PY}def parse(b, handler=handler): handler(b)"),
+    wrapper=("a.py", f"{PY}main = checked(handler)"),
+    by_other_name=("a.py", f"{PY}lambda_handler = handler\ndef parse(b): handler(b)"),
+    newer_syntax=("a.py", f"{PY}def parse[T](b: T): handler(b) $"),
+    large=("a.py", f"{PY}{PADDING}def parse(b): handler(b)"),
+    script=("a.js", f"{HANDLER_JS}exports.parse = (b) => b.map(handler)"),
+    export=("a.js", f"{JS}exports.parse = (b) => module.exports.handler(b)"),
+    method=("a.js", "module.exports = { handler(log) {}, parse(b) { this.handler(b) } }"),
+    renamed=("a.mjs", "function one(l) {}\nconst parse = (b) => one(b);\nexport { one as handler, parse }"),
+    default_export=("a.mjs", f"{HANDLER_MJS}export default withKey(handler)"),
+    default_function=("a.mjs", f"{HANDLER_MJS}export default function run(b) {{ handler(b) }}"),
+    script_table=(
+        "a.ts",
+        f"{HANDLER_MJS}const a = []; a.push(handler);\nexport const main = (b: B) => a[0](b)",
+    ),
+    imported=(
+        "a.mjs",
+        "import { handler } from 'b'; export { handler }; export const main = (b) => handler(b)",
+    ),
+    large_script=(
+        "a.js",
+        f"{JS}exports.parse = (b) => all(b);{PADDING}const all = (b) => exports.handler(b)",
+    ),
+    go=("a.go", f"{HANDLER_GO}func Parse(b any) {{ Handler(b) }}"),
+    go_method=("a.go", f"{HANDLER_GO}func (a A) run() {{ Handler(a) }}\nfunc Parse(b A) {{ b.run() }}"),
+    go_table=("a.go", f"{HANDLER_GO}var (\n\tall = []F{{Handler}}\n)\nfunc Parse(b any) {{ all[0](b) }}"),
+)
+def test_handler_that_another_entry_function_uses_is_ambiguous(path, text):
+    with expect_error("has 2 possible entry points", UnknownLanguage):
+        select(code({path: text}))
+
+
+@cases(
+    alias=("a.py", f"{PY}run = handler\nmain = run"),
+    trial=("a.py", f"{PARSE}{PY}def main(): print(handler(1))\nif __name__ == '__main__': handler(1)"),
+    top_level_trial=("a.py", f"def parse(b): print(b)\n{PY}print(handler(1))"),
+    local_variable=("a.py", f"{PY}def parse(log):\n  handler = ALL[log]\n  handler(log)"),
+    parameter=("a.py", f"{PY}def parse(log, handler): handler(log.handler, 'handler')"),
+    large=("a.py", f"{PY}{PADDING}{PARSE}"),
+    script_alias=("a.js", f"{JS}exports.main = exports.handler"),
+    chain=("a.js", "exports.main = exports.handler = (b) => b"),
+    default_alias=("a.mjs", f"{HANDLER_MJS}export const main = handler; export default handler"),
+    wraps_fallback=("a.mjs", "export function main(b) {}\nexport const handler = wrap(main)"),
+    object=(
+        "a.js",
+        "function parse(b) {}\nconst handler = (b) => parse(b);\nmodule.exports = { handler, parse }",
+    ),
+    script_variable=("a.js", f"exports.parse = (l) => {{ const handler = l.a; handler(l) }};\n{HANDLER_JS}"),
+    script_parameter=("a.ts", f"{HANDLER_MJS}export const parse = (l: L, handler: H) => handler(l.handler)"),
+    go_alias=("a.go", f"{HANDLER_GO}var Parse = Handler"),
+    go_field=("a.go", f"{HANDLER_GO}func Parse(b slog.Handler) {{ _ = S{{Handler: b}} }} // Handler"),
+)
+def test_handler_that_no_other_entry_function_uses_runs(path, text):
+    assert selected({path: text}) in (path, f"{path} Handler")
 
 
 @cases(
@@ -199,6 +292,10 @@ def test_function_name_selects_the_file_that_defines_it(name):
     (TRANSFER | {"parser.py": CALLS_HANDLER}, "parser.handler", "parser.py"),
     (TRANSFER | {"parser.py": CALLS_HANDLER}, "parser.parse", "parser.py parse"),
     (TRANSFER | {"parser.py": CALLS_HANDLER}, "transfer.handler", "transfer.py"),
+    (BLOCKS | {"errors.py": PY}, "errors.handler", "errors.py"),
+    (BLOCKS | {"handler.py": PY}, "blocks.parse", "blocks.py parse"),
+    ({"a.py": f"{PY}def parse(b): handler(b)"}, "a.handler", "a.py"),
+    ({"a.py": f"{PY}def parse(b): handler(b)"}, "a.parse", "a.py parse"),
     ({"a.go": go("Handle", "Parse")}, "a.Parse", "a.go Parse"),
     ({"app.py": LAMBDA, "Dockerfile": ""}, "Dockerfile", "Dockerfile"),
     (SOURCE | package("index.js", "make"), "index.handler", "index.js parse"),
@@ -291,8 +388,8 @@ def test_parameter_names_and_unrelated_files_never_select_another_entry(
     assert try_select(renamed) == entry
 
     is_related = stem in project or any(stem in imports for _, imports, _ in project.values())
-    # The fallback of an only source file stops counting when another file has an entry function.
-    is_only_source = len(project) == 1 and not project.keys() & STEMS[:4] and name != "decode"
-    if entry and not (is_related or is_only_source):
+    # In either order of adding them, `handler.py` runs beside a script with `main(argv)`.
+    takes_over = entry and entry[1] in NAMES[2:] and stem in STEMS[:4] and not entry[0].startswith(STEMS[:4])
+    if entry and not (is_related or takes_over):
         added = {stem + suffix: write_module(suffix, ([name], [], 1), parameters[0])}
         assert try_select(files | added) in (entry, None)
