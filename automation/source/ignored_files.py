@@ -1,50 +1,25 @@
 """Selects the function's files in an upload, ignoring files left by systems, editors and tools.
 
-Bucket folders, archives and the local uploader all use this list, so a folder has the same content hash
+Bucket folders, archives and the local uploader all use this module, so a folder has the same content hash
 however it is uploaded. Hidden files that configure a tool are kept.
 
 Names are normalized to Unicode NFC. macOS may send them decomposed, while editors write them composed, and
 a name in the code must match its file on systems that distinguish the two.
 """
 
-import re
 import unicodedata
 from collections.abc import Iterator
-from fnmatch import translate
 from typing import Final
 
 from automation.source.code import Code
 from automation.source.limits import display_path, invalid_source_error, list_paths
 from automation.source.manifest_files import read_package_json
 from kn_common.uploads.exclusions import describe_excluded, find_excluded, summarize_paths
+from kn_common.uploads.tool_files import DEPENDENCY_KEYS, NODE_MODULES, is_tool_file
 
-IGNORED_NAMES: Final = (
-    # macOS
-    *("__MACOSX", "._*", ".DS_Store", ".Spotlight-V100", ".Trashes", ".fseventsd", "Icon\r"),
-    # Windows
-    *("Thumbs.db", "ehthumbs.db", "desktop.ini", "$RECYCLE.BIN", "System Volume Information"),
-    # editors and office programs: settings, swap files, backups, locks
-    *(".idea", ".vscode", ".vs", ".*.sw[a-p]", "*~", "#*#", ".#*", "~$*", ".~lock.*#"),
-    # version control
-    *(".git", ".hg", ".svn"),
-    # caches
-    *("__pycache__", ".mypy_cache", ".pytest_cache", ".ruff_cache", ".tox", ".nox", ".ipynb_checkpoints"),
-    "*.tsbuildinfo",  # with it TypeScript writes only what has changed since its last build
-)
-"""Patterns for file and folder names. They match in any folder and ignore case."""
-
-_IGNORED_NAME: Final = re.compile("|".join(map(translate, IGNORED_NAMES)), re.IGNORECASE)
 _MAX_COMPARISONS: Final = 2 * 10**9
 """Limit on the size of all patterns times the size of all paths, which takes a few seconds at worst."""
 _VENV: Final = "pyvenv.cfg"
-_NODE_MODULES: Final = "node_modules/"
-_DEPENDENCY_KEYS: Final = (
-    "dependencies",
-    "devDependencies",
-    "optionalDependencies",
-    "peerDependencies",
-    "workspaces",
-)
 
 
 def select_source_files(code: Code) -> Code:
@@ -53,11 +28,14 @@ def select_source_files(code: Code) -> Code:
 
 
 def without_excluded(code: Code) -> Code:
-    """Return an upload without credential files and what .funcignore lists. Raises InvalidEvent."""
+    """Return an upload without what .funcignore lists, and credential files that Git ignores.
+
+    Raises InvalidEvent, also for any other credential file. The CLI and Pulumi have removed those.
+    """
     folders = sum(len(folder) * folder.count("/") for folder in code.paths_by_folder)
     max_characters = _MAX_COMPARISONS // max(1, folders + sum(map(len, code)))
     try:
-        excluded = find_excluded(code, code.__getitem__, max_characters=max_characters)
+        excluded = find_excluded(code, code.__getitem__, max_characters=max_characters, may_guess=False)
     except ValueError as error:
         raise invalid_source_error([str(error)]) from error
     if not excluded:
@@ -70,7 +48,7 @@ def without_excluded(code: Code) -> Code:
 
 
 def without_ignored(code: Code) -> Code:
-    """Return the files that do not match IGNORED_NAMES. Backslashes in paths become slashes.
+    """Return the files that no system, editor or tool has left. Backslashes in paths become slashes.
 
     Raises InvalidEvent if two paths become equal.
     """
@@ -78,7 +56,7 @@ def without_ignored(code: Code) -> Code:
     problems = []
     for original in code:
         path = unicodedata.normalize("NFC", original.replace("\\", "/"))
-        if any(map(_IGNORED_NAME.match, path.split("/"))):
+        if is_tool_file(path):
             continue
         if path in original_paths:
             problems.append(
@@ -104,9 +82,9 @@ def without_installed(code: Code) -> Code:
 def _installed_folders(code: Code) -> Iterator[str]:
     """Yield the folders of installed packages, with trailing slashes."""
     yield from (path.removesuffix(_VENV) for path in code if path.endswith(f"/{_VENV}"))
-    modules = {path.partition(_NODE_MODULES)[0] for path in code if f"/{_NODE_MODULES}" in f"/{path}"}
+    modules = {path.partition(NODE_MODULES)[0] for path in code if f"/{NODE_MODULES}" in f"/{path}"}
     package = read_package_json(code) if modules else {}
-    if any(package.get(key) for key in _DEPENDENCY_KEYS):
-        yield _NODE_MODULES
+    if any(package.get(key) for key in DEPENDENCY_KEYS):
+        yield NODE_MODULES
     if package.get("workspaces") or "pnpm-workspace.yaml" in code:
-        yield from (f"{folder}{_NODE_MODULES}" for folder in modules if f"{folder}package.json" in code)
+        yield from (f"{folder}{NODE_MODULES}" for folder in modules if f"{folder}package.json" in code)

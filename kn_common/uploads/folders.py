@@ -4,8 +4,6 @@ An untracked file that Git ignores is included only if it belongs to an entry po
 produces, is named by a Dockerfile's COPY, is a version file, or has a `!` line in .funcignore.
 """
 
-import contextlib
-import json
 import posixpath
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Set
@@ -18,6 +16,7 @@ from .build_scripts import find_server_build_script
 from .exclusions import find_excluded
 from .gitignore import ignored_by_git, ignored_by_name
 from .patterns import parent_folders
+from .tool_files import parse_package
 
 VERSION_FILES: Final[Mapping[str, tuple[str, ...]]] = {
     "python": (".python-version",),
@@ -42,6 +41,7 @@ def find_excluded_in_folder(
     """Return the files that are not uploaded. Raises OSError and ValueError.
 
     `find_handler` returns the declared handler, if any. The other arguments are as for `ignored_by_git`.
+    The author of a folder that is not trusted may never see a note, so no file is left out of it on a guess.
     """
 
     def read(path: str) -> bytes:
@@ -49,25 +49,21 @@ def find_excluded_in_folder(
         return files[path].read_bytes() if is_readable else b""
 
     folder = folder.resolve()
-    ignored = ignored_by_git(folder, files, links, is_trusted=is_trusted)
+    ignored, is_folder_ignored = ignored_by_git(folder, files, links, is_trusted=is_trusted)
     visible = {"", *parent_folders(files.keys() - ignored)}
     hidden = parent_folders(ignored) - visible
     needed = {posixpath.join(parent, name) for parent in visible for name in sum(VERSION_FILES.values(), ())}
     if any(path.endswith((".py", *_SCRIPTS)) for path in ignored):
-        entry = _find_entry_point(files, _parse_package(read("package.json")), find_handler())
+        entry = _find_entry_point(files, parse_package(read("package.json")), find_handler())
         needed |= _list_entry_files(folder, entry, ignored, hidden) if entry in ignored else set()
     for pattern in _list_copied(read("Dockerfile")) if ignored else ():
         for path in (path for path in (*ignored, *hidden) if _matches(path, pattern)):
             below = {each for each in ignored if each.startswith(f"{path}/")} if path in hidden else set()
             needed |= {path} | (below and below - ignored_by_name(folder, below, posixpath.basename(path)))
-    return find_excluded(files, read, ignored - needed)
-
-
-def _parse_package(content: bytes) -> dict[str, Any]:
-    with contextlib.suppress(ValueError, RecursionError):  # The control plane reports an invalid manifest.
-        if isinstance(package := json.loads(content), dict):
-            return package
-    return {}
+    # The rules of a repository that ignores the folder were not written for this project.
+    return find_excluded(
+        files, read, ignored - needed, may_guess=is_trusted, is_ignored_guess=is_folder_ignored
+    )
 
 
 def _find_entry_point(paths: Collection[str], package: Mapping[str, Any], handler: str) -> str:

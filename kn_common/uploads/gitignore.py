@@ -13,12 +13,11 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
-from .exclusions import normalize_nfc, split_lines
+from .exclusions import GITIGNORE, normalize_nfc, split_lines
 from .git_commands import run_git
 from .patterns import Patterns, parent_folders
 
 GIT_DIR: Final = ".git"
-_GITIGNORE: Final = ".gitignore"
 _ANY_NAME: Final = "\0"
 """A file name that only match-all patterns match."""
 _LIST_IGNORED: Final = ("ls-files", "-z", "--others", "--ignored", "--exclude-standard")
@@ -26,12 +25,12 @@ _LIST_IGNORED: Final = ("ls-files", "-z", "--others", "--ignored", "--exclude-st
 
 def ignored_by_git(
     folder: Path, paths: Collection[str], links: Collection[str] = (), *, is_trusted: bool = True
-) -> set[str]:
-    """Return the untracked files that Git ignores. Raises OSError and ValueError.
+) -> tuple[set[str], bool]:
+    """Return the untracked files that Git ignores, and whether it ignores the whole folder.
 
     Git does not follow `links` to folders, so it is queried at their targets. A folder that the user deploys
     explicitly is not excluded, even if Git ignores all of it. Git does not read the configuration of
-    repositories in a folder that is not trusted.
+    repositories in a folder that is not trusted. Raises OSError and ValueError.
     """
     ignored: set[str] = set()
     for prefix in ("", *(f"{link}/" for link in links)):
@@ -40,10 +39,10 @@ def ignored_by_git(
             prefix + name for name in _ignored_in_folder((folder / prefix).resolve(), names, is_trusted)
         }
     unlinked = {path for path in paths if not path.startswith(tuple(f"{link}/" for link in links))}
-    if unlinked and unlinked <= ignored:
+    if is_folder_ignored := bool(unlinked) and unlinked <= ignored:
         ignored = ignored - unlinked | _excluded_in_ignored_folder(folder, unlinked)
     ignored_links = tuple(f"{link}/" for link in links if link in ignored)
-    return {path for path in paths if path in ignored or path.startswith(ignored_links)}
+    return {path for path in paths if path in ignored or path.startswith(ignored_links)}, is_folder_ignored
 
 
 def ignored_in_repository(repository: Path, paths: Collection[str]) -> set[str]:
@@ -151,7 +150,7 @@ def folders_up_to_root(folder: Path) -> list[Path]:
 
 def _patterns_for(folder: Path) -> Iterator[str]:
     """Yield a folder's patterns, lowest precedence first. A repository root adds Git's global ones."""
-    files = [folder / _GITIGNORE]
+    files = [folder / GITIGNORE]
     if (folder / GIT_DIR).exists():
         home = Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config")
         files = [(home / "git" / "ignore").resolve(), folder / GIT_DIR / "info" / "exclude", *files]

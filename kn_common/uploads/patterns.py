@@ -11,6 +11,12 @@ from typing import Final
 
 _TOKEN: Final = re.compile(r"\\(.)|\[([!^]?+)(.[^\]]*+)\]|(.)")
 _RANGE: Final = re.compile(r"\\?(.)(?:-\\?(.))?")
+_SUPPORTED_NAME: Final = re.compile(
+    r"""(?! \.\.?\Z | \*{3,}\Z )
+    (?: [^\\[] | \\[^A-Za-z0-9] | \[ [!^]?+ \]?+ (?: [^]\\[] | \[(?!:) | \\[^]] )*+ \] )++""",
+    re.VERBOSE,
+)
+"""Matches a part of a pattern, unless Git reads it differently, or it is a mistake such as `keys\\a.pem`."""
 
 
 class Patterns:
@@ -37,6 +43,19 @@ class Patterns:
         return None if index < 0 else not self.lines[index].startswith("!")
 
 
+def is_supported(line: str) -> bool:
+    """Return whether a line is valid, and matches the same files here as in Git."""
+    names = _strip_spaces(line).removeprefix("!").removeprefix("/").removesuffix("/").split("/")
+    return all(map(_SUPPORTED_NAME.fullmatch, names)) and bool(Patterns([line]).lines)
+
+
+def _strip_spaces(line: str) -> str:
+    """Remove trailing spaces, except an escaped one."""
+    stripped = line.rstrip(" ")
+    is_escaped = (len(stripped) - len(stripped.rstrip("\\"))) % 2
+    return line[: len(stripped) + is_escaped]
+
+
 def parent_folders(paths: Iterable[str]) -> set[str]:
     """Return all folders that contain these files, at any depth, except the top folder."""
     folders: set[str] = set()
@@ -50,7 +69,7 @@ def parent_folders(paths: Iterable[str]) -> set[str]:
 
 def _translate(pattern: str) -> str:
     """Return an expression for a path in which each name is followed by a slash, and a folder by two."""
-    pattern = re.sub(r"(?<![\\ ]) ++$", "", pattern)
+    pattern = _strip_spaces(pattern)
     names = pattern.strip("/").split("/")
     if "/" not in pattern.rstrip("/"):
         names.insert(0, "**")

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import IO
 
 from kn_lambda.platform_code import import_privately
-from kn_lambda.sdk.errors import InvalidRequest
+from kn_lambda.sdk.errors import DeploymentFailed, InvalidRequest
 
 _exclusions = import_privately("kn_common.uploads.exclusions")
 _folders = import_privately("kn_common.uploads.folders")
@@ -25,10 +25,10 @@ def pack(
     on_excluded: Callable[[str], object] = lambda message: None,
     find_handler: Callable[[Path], str] = lambda folder: "",
 ) -> bytes:
-    """Return an archive of files or of a folder. An archive is returned as it is. Raises InvalidRequest.
+    """Return an archive of files or of a folder. An archive is returned as it is.
 
     `on_excluded` receives the message that lists a folder's excluded files. `find_handler` returns the
-    handler that is declared for a folder.
+    handler that is declared for a folder. Raises InvalidRequest and DeploymentFailed.
     """
     try:
         if not isinstance(code, Mapping | os.PathLike):
@@ -76,12 +76,15 @@ def _add_folder(
     find_handler: Callable[[Path], str],
 ) -> None:
     files = {_exclusions.normalize_nfc(path.relative_to(root).as_posix()): path for path in _list_files(root)}
-    excluded = _folders.find_excluded_in_folder(root, files, lambda: find_handler(root), is_trusted=False)
+    try:
+        excluded = _folders.find_excluded_in_folder(root, files, lambda: find_handler(root), is_trusted=False)
+    except ValueError as error:  # As for an archive, only the author of the code can fix it.
+        raise DeploymentFailed(f"cannot build the function: {error}") from error
     included = [name for name in files if name not in excluded]
     for name in included:
         archive.add(files[name], name)
     if names := _exclusions.summarize_paths(excluded, included):
-        on_excluded(_exclusions.describe_excluded(", ".join(names[:10]) + ", …" * bool(names[10:])))
+        on_excluded(_exclusions.describe_excluded(_exclusions.join_names(names)))
 
 
 def _list_files(folder: Path) -> Iterator[Path]:

@@ -58,7 +58,7 @@ def plant(client, language):
     """Deploy a failing function, and invoke it directly and with an event."""
     name = f"{TENANT}/{language}"
     client.set_secrets(name, {"KEY": IN_SECRET})
-    client.deploy(name, {**PROJECTS[language], ".env": f"KEY={IN_PROJECT}"}, spec=SPEC)
+    client.deploy(name, {**PROJECTS[language], ".env": f"KEY={IN_PROJECT}", ".gitignore": ".env"}, spec=SPEC)
     with pytest.raises(InvocationFailed, match=rf"\[redacted\] {IN_EVENT}"):
         client.invoke(name, {"iban": IN_EVENT})
     eventually(lambda: f"{PRINTED} [redacted]" in str(client.get_logs(name)))

@@ -161,7 +161,9 @@ def test_folder_is_packed_without_ignored_files_or_the_targets_of_links(tmp_path
     folder = write_files(
         tmp_path / "code", "app.py .env .git/HEAD env/pyvenv.cfg dist/a.js lib/a.log lib/b.py"
     )
-    write_files(folder, {".gitignore": "dist/", "lib/.gitignore": "*.log", ".funcignore": "!dist/\n.*ignore"})
+    write_files(
+        folder, {".gitignore": "dist/\n.env", "lib/.gitignore": "*.log", ".funcignore": "!dist/\n.*ignore"}
+    )
     (folder / "link").symlink_to(tmp_path / "private")
 
     with tarfile.open(fileobj=io.BytesIO(archives.pack(folder))) as archive:
@@ -175,7 +177,7 @@ def test_open_file_is_an_archive():
 
 def test_failed_deployment_names_the_ignored_files(plane, tmp_path):
     write_files(tmp_path, "package.json dist/index.js .env")
-    (tmp_path / ".gitignore").write_text("dist/", "utf-16")
+    (tmp_path / ".gitignore").write_text("dist/\n.env", "utf-16")
     plane.answers = [Response(200, {"bucket": "b", "key": "k"}), Response(400, {"error": "no handler"})]
 
     with pytest.raises(DeploymentFailed, match=r"no handler\n  excluded: .env, dist/ \("):

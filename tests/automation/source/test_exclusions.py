@@ -1,5 +1,6 @@
 """Credential files, .funcignore and passwords get the same treatment however code is uploaded."""
 
+from pathlib import Path
 from unittest.mock import patch
 
 import pytest
@@ -11,9 +12,10 @@ from automation.source.limits import SourceLimits
 from automation.source.manifest_files import InvalidManifest
 from automation.source.package_credentials import reject_plaintext_credentials
 from kn_common.uploads.gitignore import ignored_by_git
+from kn_lambda import DeploymentFailed
 from kn_lambda.project.project_files import collect_contents
 from kn_lambda.sdk import archives as client_archives
-from tests.automation.source.projects import PY, code
+from tests.automation.source.projects import JS, PY, code
 from tests.automation.source.test_archives import below, tar, zipped
 from tests.automation.tables import cases, expect_error
 from tests.kn_lambda.cli_helpers import git, write_files
@@ -30,17 +32,25 @@ def deployed(files):
         return set(source), source.notes
 
 
+def list_uploads(files):
+    return {
+        "bucket": files,
+        "zip": {"code.zip": zipped(files)},
+        "wrapped": {"code.tgz": tar(below("a/b", files) | {"README": b"1"})},
+        "zip in a zip": {"code.zip": zipped({"code.zip": zipped(files)})},
+    }
+
+
+def select_by_cli(folder):
+    return {name: path.read_bytes() for name, path in collect_contents(folder).files.items()}
+
+
 @cases(
-    defaults=({}, HARMLESS, CREDENTIALS),
-    listed=({".funcignore": "tests/\r\n*.log\r\n!b.log"}, "b.log", "a.log tests/a.py lib/tests/a.txt"),
+    defaults=({".gitignore": "\n".join(CREDENTIALS.split())}, HARMLESS, CREDENTIALS),
+    listed=({".funcignore": "tests/\r\n*.log\r\n!b.log"}, "b.log", "a.log tests/a.py lib/tests/.env"),
     utf16=({".funcignore": "Grüße\n".encode("utf-16")}, "", "Grüße"),
-    named=({".funcignore": "!/.env\n!conf/*.env"}, ".env conf/a.env", ".env.local lib/.env"),
-    not_named=({".funcignore": "!conf/\n!lib/*\n!**"}, "conf/a lib/a", "conf/.env lib/.netrc .env"),
-    allowed_kinds=(
-        {".funcignore": "*\n!*.py\n!*.json\n!*.toml\n!.*"},
-        "a.json a.toml",
-        "a.txt .env .env.json local.settings.json .streamlit/secrets.toml",
-    ),
+    named=({".funcignore": ".env*\n!/.env\n!conf/*.env"}, ".env conf/a.env", ".env.local lib/.env"),
+    ignored_nearby=({"lib/.gitignore": "*.env\r\n", ".gitignore": ".aws/"}, "", "lib/a.env .aws/credentials"),
     excluded_again=({".funcignore": "!.env\nlib/"}, ".env", "lib/.env"),
     order=({".funcignore": "!*.json\nkeys/\n!keys/public.pem"}, "a.json keys/public.pem", "keys/a.json"),
     nested=({".funcignore": "*.csv", "lib/.funcignore": "!a.csv\n/own"}, "lib/a.csv own", "a.csv lib/own"),
@@ -48,13 +58,8 @@ def deployed(files):
 )
 def test_every_upload_has_the_same_files(own, kept, excluded, tmp_path):
     files = dict(code({"parser.py": PY, **own, **dict.fromkeys((*kept.split(), *excluded.split()), "1")}))
-    write_files(tmp_path, files)
-    selected = {name: path.read_bytes() for name, path in collect_contents(tmp_path).files.items()}
-    uploads = {
-        "bucket": files,
-        "zip": {"code.zip": zipped(files)},
-        "wrapped": {"code.tgz": tar(below("a/b", files) | {"README": b"1"})},
-        "zip in a zip": {"code.zip": zipped({"code.zip": zipped(files)})},
+    selected = select_by_cli(write_files(tmp_path, files))
+    uploads = list_uploads(files) | {
         "client": {"code": client_archives.pack(tmp_path)},
         "CLI": {"code": tar(selected)},
     }
@@ -64,14 +69,69 @@ def test_every_upload_has_the_same_files(own, kept, excluded, tmp_path):
     assert selected.keys() == expected
 
 
+@cases(
+    *(({}, path) for path in CREDENTIALS.split()),
+    *(({".funcignore": "!conf/\n!lib/*\n!**"}, path) for path in ("conf/.env", "lib/.netrc", ".env")),
+    *(({".funcignore": "*\n!*.py\n!*.json\n!.*"}, path) for path in (".env.json", "local.settings.json")),
+    ({".gitignore": "*.env\n!token.env"}, "token.env"),
+    ({".gitignore": "*.env", "lib/.gitignore": "!token.env"}, "lib/token.env"),
+    ({"lib/.gitignore": "*.env"}, "token.env"),
+    ({}, "node_modules/vendored/token.env"),
+)
+def test_only_the_cli_leaves_out_a_credential_file_that_no_line_names(own, path, tmp_path):
+    files = dict(code({"parser.py": PY, **own, path: "1"}))
+    problem = (
+        f"{path} may contain credentials; in ….funcignore, add the line {Path(path).name} to leave it out"
+    )
+
+    for upload in list_uploads(files).values():
+        with expect_error(problem):
+            deployed(upload)
+    with expect_error(problem, DeploymentFailed):
+        client_archives.pack(write_files(tmp_path, files))
+    assert deployed({"code": tar(select_by_cli(tmp_path))})[0] == {"parser.py", *own}
+
+
+def test_files_that_no_build_uses_need_no_line(tmp_path):
+    own = {"index.js": JS, "package.json": '{"dependencies": {"a": "1"}}'}
+    files = dict(code(own | {"node_modules/a/.env": "1"}))
+    packed = client_archives.pack(write_files(tmp_path, files, ".vscode/.env"))
+
+    for upload in ({"code": packed}, list_uploads(files)["wrapped"]):
+        assert deployed(upload)[0] == own.keys()
+
+
+@cases(
+    (".funcignore", "abi.json", False), (".gitignore", "*.json", False), (".funcignore", "!abi.json", True)
+)
+def test_backends_ignore_rules_do_not_decide_on_a_customers_files(name, line, is_included, tmp_path):
+    git(write_files(tmp_path, {".gitignore": "uploads/\n*.json\n.DS_Store"}), "init")
+    folder = write_files(tmp_path / "uploads/acme", {"parser.py": PY}, "abi.json .DS_Store")
+
+    assert collect_contents(folder).left_out == ["abi.json"]
+    with expect_error("abi.json is ignored outside the project; in .funcignore, add", DeploymentFailed):
+        client_archives.pack(folder)
+    packed = client_archives.pack(write_files(folder, {name: line}))
+    assert ("abi.json" in deployed({"code": packed})[0]) is is_included
+
+
+@cases(
+    "a[[:digit:]]", "[z-a]", "a[b", r"[a\]b]", "a[/]b", "a\\", r"keys\a.pem", "./keys", "a//b", "a/***/b", "!"
+)
+def test_rejects_unsupported_pattern(line):
+    with expect_error(f"lib/.funcignore has the unsupported pattern `{line}`"):
+        deployed({"parser.py": PY, "lib/.funcignore": f"*.log\n  \n{line}\n"})
+
+
 def test_archive_keeps_what_git_ignores_and_lists_what_it_loses():
-    files = code({"parser.py": PY, ".gitignore": "*.csv", "a.csv": "", ".env": ""})
+    files = code({"parser.py": PY, ".gitignore": "*.csv\n.env", "a.csv": "", ".env": ""})
     note = "excluded: .env (to include a file, add the line !NAME to .funcignore)"
     assert deployed({"code.zip": zipped(files)}) == ({"parser.py", ".gitignore", "a.csv"}, (note,))
 
 
 @cases(
-    ({".env": ""}, "no file is left; excluded: .env"),
+    ({".env": "", ".funcignore": "*"}, "no file is left; excluded: .env"),
+    ({".env": "", ".gitignore": "a\n" * 20_000}, ".gitignore exceeds the limit of 16384 characters"),
     ({"parser.py": PY, ".funcignore": "Grüße".encode("latin-1")}, ".funcignore is not UTF-8"),
     ({"parser.py": PY, ".funcignore": "a\n" * 20_000}, "exceeds the limit of 16384 characters"),
     ({f"{number}/.funcignore": "" for number in range(101)}, "in 100 such files"),
@@ -88,7 +148,7 @@ def test_wildcards_do_not_backtrack():
     assert deployed(files | {".funcignore": patterns})[0] == {*files, ".funcignore"}
 
 
-PATHS = ["a.b", "b", "ab", "a/b", "a/a.b", "a/a/b", "a/a/a/ab", "ba/a/b", "ba/b/a", "-", "c d", "*"]
+PATHS = ["a.b", "b", "ab", "a/b", "a/a.b", "a/a/b", "a/a/a/ab", "ba/a/b", "ba/b/a", "-", "c d", "*", "b "]
 NAMES = st.sampled_from(
     ["a", "b", "*", "**", "a*", "*b", "*a*b", "?", "[ab]", "[!a]", "[a-b]*", "c d", r"\*"]
 )
@@ -96,7 +156,7 @@ LINES = st.builds(
     lambda start, names, end: start + "/".join(names) + end,
     st.sampled_from(["", "", "/", "!", "!/", "#"]),
     st.lists(NAMES, min_size=1, max_size=3),
-    st.sampled_from(["", "", "/", " "]),
+    st.sampled_from(["", "", "/", " ", r"\  "]),
 )
 
 
@@ -163,10 +223,11 @@ def test_code_of_an_earlier_release_is_rebuilt_with_its_credentials(world, monke
     files = {
         "parser.py": PY.encode(),
         ".env": b"A=1",
+        ".funcignore": b"[[:digit:]]",
         "requirements.txt": b"-i https://a:b@packages.test\nsix",
     }
     with expect_error("requirements.txt contains a plaintext token or password"):
-        world.specify(code=files)
+        world.specify(code=files | {".funcignore": b".env"})
     with monkeypatch.context() as earlier:
         earlier.setattr("automation.source.archives.without_excluded", lambda code: code)
         earlier.setattr("automation.source.package_credentials.reject_plaintext_credentials", lambda *_: None)
