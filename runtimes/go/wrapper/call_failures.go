@@ -141,14 +141,11 @@ func clientDisconnected() *failure {
 
 func shuttingDown() *failure { return unavailable("the instance is shutting down") }
 
-// resultNotJSON is the failure for a result whose value at the given path is not JSON-serializable.
-func resultNotJSON(path string, err error) *failure {
+// resultNotJSON is the failure for a result that is not JSON-serializable.
+func resultNotJSON(err error) *failure {
 	const remedy = "return maps with string keys, structs, slices, strings, finite numbers, booleans and nil"
-	if path != "" {
-		path += ": "
-	}
 	reason := strings.TrimPrefix(err.Error(), "json: ")
-	message := fmt.Sprintf("the handler's result is not JSON-serializable: %s%s; %s", path, reason, remedy)
+	message := fmt.Sprintf("the handler's result is not JSON-serializable: %s; %s", reason, remedy)
 	return &failure{code: "RUNTIME_ERROR", message: truncateMessage(redactSecrets(message)), status: 422, kind: "runtime"}
 }
 

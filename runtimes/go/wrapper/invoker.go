@@ -186,9 +186,9 @@ func runHandler(callHandler func() (any, error)) (out outcome) {
 	if raw, isBytes := value.([]byte); isBytes && raw != nil {
 		value = binaryResult{200, raw, true}
 	}
-	result, err := toWholeJSON(value)
+	result, err := toWholeJSON(addressOf(value))
 	if err != nil {
-		return outcome{failure: resultNotJSON(invalidValuePath(value), err)}
+		return outcome{failure: resultNotJSON(err)}
 	}
 	return outcome{result: result}
 }

@@ -55,7 +55,7 @@ func (c *invocation) emit(eventType string, data any, attributes ...string) erro
 	switch {
 	case err != nil:
 		reason := strings.TrimPrefix(err.Error(), "json: ")
-		return &emitError{message: fmt.Sprintf("the event %s is not JSON-serializable: %s: %s", eventType, invalidValuePath(fields), reason)}
+		return &emitError{message: fmt.Sprintf("the event %s is not JSON-serializable: %s", eventType, reason)}
 	case len(body) > maxEventBytes:
 		const format = "the event %s is %d bytes, but at most %d are allowed; store the data and publish its location"
 		return &emitError{message: fmt.Sprintf(format, eventType, len(body), maxEventBytes)}
@@ -70,7 +70,7 @@ func (c *invocation) eventFields(eventType string, data any, attributes []string
 	if raw, isBytes := data.([]byte); isBytes {
 		fields["datacontenttype"], fields["data_base64"] = "application/octet-stream", append([]byte{}, raw...)
 	} else if data != nil {
-		fields["datacontenttype"], fields["data"] = jsonData, data
+		fields["datacontenttype"], fields["data"] = jsonData, addressOf(data)
 	}
 	inherited := []string{
 		"correlationid", c.correlationID, "causationid", c.event.attribute("id"),

@@ -9,39 +9,58 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"unicode/utf8"
 )
 
-// Encodes a function's values without the losses that encoding/json accepts silently. That package skips a MarshalJSON
-// with a pointer receiver, such as big.Int's, unless the value is addressable. It also writes a struct without exported
-// fields as {}, and replaces bytes that are not UTF-8.
+// Rejects the losses that encoding/json accepts silently. That package skips a MarshalJSON with a pointer receiver,
+// such as big.Int's, unless the value is addressable. It also writes a struct without exported fields as {}, and
+// replaces bytes that are not UTF-8. The check runs none of the function's code.
+
+// maxDepth bounds the search, because a value may be cyclic. No reader of a result accepts such a depth.
+const maxDepth = 10_000
 
 var (
 	marshalerType     = reflect.TypeFor[json.Marshaler]()
 	textMarshalerType = reflect.TypeFor[encoding.TextMarshaler]()
 	errNotUTF8        = errors.New("a string is not UTF-8")
+	errTooDeep        = errors.New("it is nested too deeply")
 	// wholeTypes has the results of isWholeType.
 	wholeTypes sync.Map
 )
 
-// toWholeJSON encodes a result or an event, or reports that it would lose content.
+// toWholeJSON encodes a result or an event. Its error names the part that would be lost, such as `prices[2].sum`.
 func toWholeJSON(value any) ([]byte, error) {
 	encoded, err := toJSON(value) // first, because it rejects cycles
 	hasReplacement := bytes.Contains(encoded, []byte(`\ufffd`)) || bytes.Contains(encoded, []byte("\uFFFD"))
-	if err != nil || !hasReplacement && isWhole(value) {
-		return encoded, err
+	if err == nil && !hasReplacement && isWhole(value) {
+		return encoded, nil
 	}
-	substitute, err := substituteOf(reflect.ValueOf(value))
-	if err != nil || substitute == nil {
-		return encoded, err
+	switch path, loss := findLoss(reflect.ValueOf(value), maxDepth); {
+	case loss == nil, loss == errTooDeep:
+		return encoded, cmp.Or(err, loss)
+	case path == "":
+		return nil, loss
+	default:
+		return nil, fmt.Errorf("%s: %w", strings.TrimPrefix(path, "."), loss)
 	}
-	return toJSON(substitute)
 }
 
-// isWhole quickly recognises most values that need no substitute.
+// addressOf returns a pointer to a copy of a value, if that lets encoding/json call more of its marshalers.
+func addressOf(value any) any {
+	if typ := reflect.TypeOf(value); typ.Kind() != reflect.Struct && typ.Kind() != reflect.Array && !needsAddress(typ) {
+		return value
+	}
+	pointer := reflect.New(reflect.TypeOf(value))
+	pointer.Elem().Set(reflect.ValueOf(value))
+	return pointer.Interface()
+}
+
+// isWhole quickly recognises most values that lose nothing.
 func isWhole(value any) bool {
 	switch typed := value.(type) {
 	case nil, bool, string, int, float64:
@@ -63,7 +82,7 @@ func isWhole(value any) bool {
 	return true
 }
 
-// isWholeType reports whether no value of a type needs a substitute.
+// isWholeType reports whether no value of a type can lose anything.
 func isWholeType(typ reflect.Type) (isWhole bool) {
 	if known, isKnown := wholeTypes.Load(typ); isKnown {
 		return known.(bool)
@@ -91,34 +110,46 @@ func isWholeType(typ reflect.Type) (isWhole bool) {
 	return true
 }
 
-// substituteOf returns what to encode in place of a value, or nil if the value is encoded whole.
-func substituteOf(value reflect.Value) (any, error) {
-	if kind := value.Kind(); kind == reflect.Invalid || (kind == reflect.Pointer || kind == reflect.Interface) && value.IsNil() {
-		return nil, nil
-	}
-	switch typ := value.Type(); {
-	case needsAddress(typ) && !value.CanAddr() && value.CanInterface():
-		pointer := reflect.New(typ)
-		pointer.Elem().Set(value)
-		return pointer.Interface(), nil
-	case hasMarshaler(reflect.PointerTo(typ)):
-		return nil, nil
+// findLoss returns the path of the first part that is not encoded whole, and the reason.
+func findLoss(value reflect.Value, depth int) (path string, loss error) {
+	switch {
+	case !value.IsValid():
+		return "", nil
+	case depth <= 0:
+		return "", errTooDeep
+	case needsAddress(value.Type()) && !value.CanAddr():
+		return "", fmt.Errorf("a %[1]s inside a map or an interface is not encoded; use *%[1]s", value.Type())
+	case hasMarshaler(reflect.PointerTo(value.Type())):
+		return "", nil
 	}
 	switch value.Kind() {
 	case reflect.Interface, reflect.Pointer:
-		return substituteOf(value.Elem())
+		return findLoss(value.Elem(), depth-1)
 	case reflect.String:
 		if !utf8.ValidString(value.String()) {
-			return nil, errNotUTF8
+			return "", errNotUTF8
 		}
+	case reflect.Float32, reflect.Float64:
+		if number := value.Float(); math.IsNaN(number) || math.IsInf(number, 0) {
+			return "", fmt.Errorf("unsupported value: %v", number)
+		}
+	case reflect.Chan, reflect.Func, reflect.Complex64, reflect.Complex128:
+		return "", fmt.Errorf("unsupported type: %s", value.Type())
 	case reflect.Slice, reflect.Array:
-		return substituteOfList(value)
+		for index := 0; index < value.Len() && value.Type().Elem() != reflect.TypeFor[byte](); index++ {
+			if path, loss := findLoss(value.Index(index), depth-1); loss != nil {
+				return fmt.Sprintf("[%d]%s", index, path), loss
+			}
+		}
 	case reflect.Map:
-		return substituteOfMap(value)
+		return findLossInMap(value, depth)
 	case reflect.Struct:
-		return substituteOfStruct(value)
+		if !slices.ContainsFunc(reflect.VisibleFields(value.Type()), isEncodedMember) && hasHiddenContent(value) {
+			return "", fmt.Errorf("%s has no exported fields", value.Type())
+		}
+		return findLossInFields(value, depth, nil)
 	}
-	return nil, nil
+	return "", nil
 }
 
 // needsAddress reports whether only a pointer to a type has its preferred marshaler.
@@ -131,112 +162,65 @@ func hasMarshaler(typ reflect.Type) bool {
 	return typ.Implements(marshalerType) || typ.Implements(textMarshalerType)
 }
 
-func substituteOfList(list reflect.Value) (any, error) {
-	if list.Type().Elem() == reflect.TypeFor[byte]() {
-		return nil, nil
-	}
-	var items []any
-	for index := range list.Len() {
-		substitute, err := substituteOf(list.Index(index))
-		if err != nil {
-			return nil, err
-		}
-		if substitute != nil && items == nil {
-			items = make([]any, list.Len())
-			for other := range items {
-				items[other] = addressOrValue(list.Index(other))
-			}
-		}
-		if substitute != nil {
-			items[index] = substitute
-		}
-	}
-	if items == nil {
-		return nil, nil
-	}
-	return items, nil
-}
-
-func substituteOfMap(original reflect.Value) (any, error) {
-	var copied reflect.Value
-	for entries := original.MapRange(); entries.Next(); {
-		key := entries.Key()
+func findLossInMap(value reflect.Value, depth int) (path string, loss error) {
+	keys := value.MapKeys()
+	slices.SortFunc(keys, func(a, b reflect.Value) int { return strings.Compare(a.String(), b.String()) })
+	for _, key := range keys {
 		if key.Kind() == reflect.String && !utf8.ValidString(key.String()) {
-			return nil, errNotUTF8
+			return "", errNotUTF8
 		}
-		substitute, err := substituteOf(entries.Value())
-		if err != nil {
-			return nil, err
-		}
-		if substitute != nil && !copied.IsValid() {
-			copied = reflect.MakeMap(reflect.MapOf(key.Type(), reflect.TypeFor[any]()))
-			for otherKey, item := range original.Seq2() {
-				copied.SetMapIndex(otherKey, item)
-			}
-		}
-		if substitute != nil {
-			copied.SetMapIndex(key, reflect.ValueOf(substitute))
+		if path, loss := findLoss(value.MapIndex(key), depth-1); loss != nil {
+			return fmt.Sprintf(".%v%s", key, path), loss
 		}
 	}
-	if !copied.IsValid() {
-		return nil, nil
-	}
-	return copied.Interface(), nil
+	return "", nil
 }
 
-// substituteOfStruct replaces members of the encoded struct, so that encoding/json still applies the tags.
-func substituteOfStruct(value reflect.Value) (any, error) {
-	fields := encodedFields(value)
-	if len(fields) == 0 && hasHiddenContent(value) {
-		return nil, fmt.Errorf("%s has no exported fields", value.Type())
+// findLossInFields searches a struct. If it is embedded, the names of the outer structs hide its own.
+func findLossInFields(value reflect.Value, depth int, outerNames []string) (path string, loss error) {
+	if depth <= 0 {
+		return "", errTooDeep
 	}
-	var members map[string]json.RawMessage
-	for name, field := range fields {
-		substitute, err := substituteOf(field)
-		if err == nil && substitute != nil && members == nil {
-			encoded, _ := toJSON(addressOrValue(value)) // it was encoded as part of the whole value
-			err = json.Unmarshal(encoded, &members)
-		}
-		if err == nil && substitute != nil && members[name] != nil {
-			members[name], err = toJSON(substitute)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	if members == nil {
-		return nil, nil
-	}
-	return members, nil
-}
-
-// encodedFields returns a struct's fields by their JSON names, including those of embedded structs.
-func encodedFields(value reflect.Value) map[string]reflect.Value {
-	fields := map[string]reflect.Value{}
+	names, embedded := slices.Clip(outerNames), []reflect.Value{}
 	for index := range value.NumField() {
-		field, inner := value.Type().Field(index), reflect.Indirect(value.Field(index))
-		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		switch {
-		case !isEncoded(field):
-		case field.Anonymous && name == "" && inner.Kind() == reflect.Struct:
-			for innerName, innerField := range encodedFields(inner) {
-				if !fields[innerName].IsValid() {
-					fields[innerName] = innerField
-				}
+		field, child := value.Type().Field(index), value.Field(index)
+		tag, options, _ := strings.Cut(field.Tag.Get("json"), ",")
+		if name := cmp.Or(tag, field.Name); isEncodedMember(field) && !slices.Contains(outerNames, name) {
+			names = append(names, name)
+			if strings.Contains(options, "omitzero") && child.IsZero() {
+				continue
 			}
-		default:
-			fields[cmp.Or(name, field.Name)] = value.Field(index)
+			if path, loss := findLoss(child, depth-1); loss != nil {
+				return "." + name + path, loss
+			}
+		} else if inner := reflect.Indirect(child); isEncoded(field) && !isEncodedMember(field) && inner.IsValid() {
+			embedded = append(embedded, inner)
 		}
 	}
-	return fields
+	for _, inner := range embedded {
+		if path, loss := findLossInFields(inner, depth-1, names); loss != nil {
+			return path, loss
+		}
+	}
+	return "", nil
 }
 
 func isEncoded(field reflect.StructField) bool {
+	return field.Tag.Get("json") != "-" && (field.IsExported() || isEmbeddedStruct(field))
+}
+
+func isEmbeddedStruct(field reflect.StructField) bool {
 	typ := field.Type
 	if typ.Kind() == reflect.Pointer {
 		typ = typ.Elem()
 	}
-	return field.Tag.Get("json") != "-" && (field.IsExported() || field.Anonymous && typ.Kind() == reflect.Struct)
+	return field.Anonymous && typ.Kind() == reflect.Struct
+}
+
+// isEncodedMember reports whether a field is encoded under a name, unlike an embedded struct.
+func isEncodedMember(field reflect.StructField) bool {
+	name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+	return isEncoded(field) && (name != "" || !isEmbeddedStruct(field))
 }
 
 func hasHiddenContent(value reflect.Value) bool {
@@ -246,11 +230,4 @@ func hasHiddenContent(value reflect.Value) bool {
 		}
 	}
 	return false
-}
-
-func addressOrValue(value reflect.Value) any {
-	if value.CanAddr() {
-		return value.Addr().Interface()
-	}
-	return value.Interface()
 }
