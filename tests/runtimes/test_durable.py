@@ -399,6 +399,27 @@ WEI = 1234567890123456789
     [
         ("({ wei: event.wei + 1n })", "[stored.wei + 1n]", f"[{WEI + 2}]"),
         ("new Response()", "({})", "{}"),
+        ("5n", "[stored * 2n, JSON.stringify(stored), typeof JSON.parse('5')]", '[10,"5","number"]'),
+        (
+            "[0n, -5n, 5, 1.5e18, 15n * 10n ** 17n, -1e21, '5']",
+            "stored.map((item) => typeof item).join()",
+            '"bigint,bigint,number,number,bigint,number,string"',
+        ),
+        ("2 ** 60", "stored === 2 ** 60", "true"),
+        (
+            "1",
+            "context.map('m', [1n], (child, n) => child.step('s', async () => n))"
+            ".then((all) => all.getResults()[0] + 1n)",
+            "2",
+        ),
+        ("let n = 0; [null, { get a() { return ++n; } }, 1n]", "stored", '[null,{"a":1},1]'),
+        (
+            "1",
+            "context.step('own', async () => [5n], { serdes: "
+            "{ serialize: (v) => (() => JSON.stringify(v))(), deserialize: (text) => JSON.parse(text) } })",
+            "the value of own is not JSON-serializable: [0] is a bigint that would change its type; "
+            "convert it with String()",
+        ),
         (
             "1",
             "({ totals: new Map([[1, 2]]) })",

@@ -39,6 +39,21 @@ func (w *words) MarshalJSON() ([]byte, error) { return json.Marshal(w[0] + w[1])
 
 type wei big.Int
 
+type deep struct{ base }
+
+type shallow struct{ Fee big.Int }
+
+type failure struct{ Reason error }
+
+type counter struct{ calls *int }
+
+func (c counter) MarshalJSON() ([]byte, error) {
+	if *c.calls++; *c.calls > 1 {
+		panic("encoded twice")
+	}
+	return []byte("1"), nil
+}
+
 type tree struct{ Children []tree }
 
 type Request struct {
@@ -52,6 +67,8 @@ type Request struct {
 func Handler(request Request) any {
 	amount := *big.NewInt(1234567890123456789)
 	parts := map[string]big.Int{"a": amount}
+	cycle := map[string]any{}
+	cycle["a"], cycle["b"] = cycle, cycle
 	return map[string]any{
 		"types": func() string {
 			if request.Inner == nil {
@@ -63,9 +80,28 @@ func Handler(request Request) any {
 		"request":  request,
 		"value":    amount,
 		"struct":   transfer{base: base{amount}, Amount: amount, Hidden: errors.New("no")},
-		"pointer":  &transfer{Parts: parts, Note: []any{amount, nil}},
-		"lists":    []any{[1]big.Int{amount}, []map[int]big.Int{{7: amount}, nil}},
-		"kinds":    []any{*big.NewRat(1, 3), *big.NewFloat(1.5), words{1, 2}},
+		"pointer":  &transfer{Note: []any{&amount, nil}},
+		"lists":    [1][]big.Int{{amount}},
+		"kinds": struct {
+			Rat   big.Rat
+			Words words
+		}{*big.NewRat(1, 3), words{1, 2}},
+		"depths": struct {
+			deep
+			shallow
+		}{deep{base{*big.NewInt(21)}}, shallow{amount}},
+		"hidden": struct {
+			failure
+			Reason string
+		}{failure{errors.New("no")}, "text"},
+		"once": struct {
+			Count counter
+			Wei   big.Int
+		}{counter{new(int)}, amount},
+		"in a map": transfer{Parts: parts},
+		"in any":   []any{counter{new(int)}, shallow{amount}},
+		"channel":  []any{counter{new(int)}, make(chan int)},
+		"cycle":    cycle,
 		"harmless": []any{struct{}{}, time.Time{}, tree{[]tree{{}}}, "\\uFFFD", []byte{255}, (*big.Int)(nil)},
 		"error":    map[string]any{"errors": []error{nil, errors.New("no")}},
 		"defined":  struct{ Amount wei }{wei(amount)},
@@ -85,16 +121,19 @@ def go(shared):
     [
         ("value", WEI),
         ("struct", {"Fee": WEI, "amount": WEI, "count": "0"}),
-        ("pointer", {"Fee": 0, "amount": 0, "parts": {"a": WEI}, "note": [WEI, None], "count": "0"}),
-        ("lists", [[WEI], [{"7": WEI}, None]]),
-        ("kinds", ["1/3", "1.5", 3]),
+        ("pointer", {"Fee": 0, "amount": 0, "note": [WEI, None], "count": "0"}),
+        ("lists", [[WEI]]),
+        ("kinds", {"Rat": "1/3", "Words": 3}),
+        ("depths", {"Fee": WEI}),
+        ("hidden", {"Reason": "text"}),
+        ("once", {"Count": 1, "Wei": WEI}),
         (
             "harmless",
             [{}, "0001-01-01T00:00:00Z", {"Children": [{"Children": None}]}, "\ufffd", "/w==", None],
         ),
     ],
 )
-def test_go_encodes_big_numbers_wherever_they_are(go, name, result):
+def test_go_encodes_a_result_once_and_whole(go, name, result):
     assert go.send({"name": name}).result == result
 
 
@@ -103,6 +142,10 @@ def test_go_encodes_big_numbers_wherever_they_are(go, name, result):
     [
         ("error", "errors[1]: errors.errorString has no exported fields"),
         ("defined", "Amount: parser.wei has no exported fields"),
+        ("in a map", "parts.a: a big.Int inside a map or an interface is not encoded; use *big.Int"),
+        ("in any", "[1].Fee: a big.Int inside"),
+        ("channel", "[1]: unsupported type: chan int"),
+        ("cycle", "encountered a cycle"),
         ("text", "[0]: a string is not UTF-8"),
     ],
 )
@@ -132,12 +175,48 @@ def test_go_rejects_an_unpaired_surrogate_only_if_the_handler_gets_it(go):
         ("JSON.stringify([event.wei])", f"[{WEI}]"),
         ("JSON.stringify({ a: event.wei }, (key, item) => item, 1)", json.dumps({"a": WEI}, indent=1)),
         ("JSON.stringify([event.wei], (key, item) => typeof item === 'bigint' ? 'mine' : item)", '["mine"]'),
+        ("JSON.stringify(event, ['wei'])", f'{{"wei":{WEI}}}'),
+        ("let n = 0; JSON.stringify([1, event.wei], (key, item) => (n++, item)); n", 3),
+        (
+            "let n = 0; JSON.stringify([{ toJSON: () => ++n }, { get a() { return ++n; } }, 5n])",
+            '[1,{"a":2},5]',
+        ),
+        ("let n = 0; [{ toJSON: () => ++n }, { get a() { return ++n; } }, null, 5n]", [1, {"a": 2}, None, 5]),
+        ("let n = 0; ({ toJSON: () => (n++ ? NaN : [null, event.wei]) })", [None, WEI]),
+        ("({ toJSON: () => event.wei })", WEI),
+        (
+            "JSON.stringify([{ toJSON: () => JSON.stringify(5n, (key, item) => typeof item) }, 6n])",
+            r'["\"bigint\"",6]',
+        ),
+        (
+            "try { JSON.stringify({ get a() { throw 1; } }); } catch {} "
+            "[typeof 5n.toJSON, 'toJSON' in BigInt.prototype]",
+            ["undefined", False],
+        ),
         ("Response.json({ wei: event.wei + 1n })", {"wei": WEI + 1}),
     ],
 )
 def test_javascript_has_a_bigint_for_a_large_integer(common, expression, result):
     function = common({"parser.js": "exports.handler = (event) => eval(event.expression);"})
     assert function.send({"expression": expression, "wei": WEI, "safe": 2**53 - 1}).result == result
+
+
+@only("nodejs")
+@pytest.mark.parametrize(
+    ("text", "types"),
+    [
+        ("JSON.stringify({ a: event.wei, b: 1.5e18, c: 1 })", ["bigint", "number", "number"]),
+        ("Buffer.from(`${JSON.stringify({ a: event.wei }, null, 2)}\\n`)", ["bigint"]),
+        ("`[${JSON.stringify(['}', event.wei])}, 1]`", ["string", "bigint", "number"]),
+        ("JSON.stringify(event) && `[${event.wei}]`", ["number"]),
+        ("JSON.stringify([1.5e18, 5n])", ["number", "number"]),
+    ],
+)
+def test_javascript_parses_exactly_only_what_it_has_written(common, text, types):
+    function = common({"parser.js": "exports.handler = (event) => eval(event.expression);"})
+    for reviver in ("undefined", "(key, item) => item"):
+        expression = f"Object.values(JSON.parse({text}, {reviver})).flat().map((item) => typeof item)"
+        assert function.send({"expression": expression, "wei": WEI}).result == types
 
 
 @only("python", "nodejs")

@@ -1,5 +1,5 @@
 'use strict';
-// Finds the numbers in JSON text whose magnitude is above Number.MAX_SAFE_INTEGER. No I/O.
+// Finds the numbers in JSON text whose magnitude is above Number.MAX_SAFE_INTEGER, and its arrays and objects. No I/O.
 
 const [QUOTE, BACKSLASH, PLUS, MINUS, POINT, ZERO, NINE, LOWER_E, UPPER_E] = Buffer.from('"\\+-.09eE');
 const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
@@ -31,6 +31,18 @@ function findLargeNumbers(text) {
   return spans;
 }
 
+/** Return the text of each array and object. */
+function findContainers(text) {
+  const [starts, containers] = [[], []];
+  for (let position = 0; position < text.length;) {
+    const character = text[position++];
+    if (character === '"') position = skipString(text, position);
+    else if (character === '[' || character === '{') starts.push(position - 1);
+    else if (character === ']' || character === '}') containers.push(text.slice(starts.pop(), position));
+  }
+  return containers;
+}
+
 /** Return the position after the quote that closes a string. */
 function skipString(text, position) {
   for (let quote = text.indexOf('"', position); quote >= 0; quote = text.indexOf('"', quote + 1)) {
@@ -45,4 +57,4 @@ function isLarge(token) {
   return Math.abs(Number(token)) > Number.MAX_SAFE_INTEGER && NUMBER.test(token);
 }
 
-module.exports = { findLargeNumbers };
+module.exports = { findContainers, findLargeNumbers };

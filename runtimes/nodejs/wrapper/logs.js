@@ -163,8 +163,9 @@ function encode(value) {
 
 /** Convert values that JSON cannot represent, and redact secrets. */
 function jsonReplacer(key, value) {
-  if (typeof value === 'string' && !isError(this[key])) return redactSecrets(value);
-  if (isError(this[key])) return stackOf(this[key]) || formatError(this[key]);
+  const original = Object.getOwnPropertyDescriptor(this, key)?.value ?? value; // before toJSON, without running a getter again
+  if (isError(original)) return stackOf(original) || formatError(original);
+  if (typeof value === 'string') return redactSecrets(value);
   if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value))) return String(value);
   if (value instanceof Map) return Object.fromEntries(value);
   return value instanceof Set ? [...value] : value;

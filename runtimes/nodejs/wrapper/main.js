@@ -13,9 +13,9 @@ if (require('./redacted_output').startRelay()) return; // before other imports, 
 const fs = require('node:fs');
 const path = require('node:path');
 const { App } = require('./routes');
-const { stringify } = require('./exact_json');
 const handlers = require('./handlers');
 const importTimes = require('./import_times');
+const { replaceGlobalJson } = require('./json_copies');
 const { InvocationRecorder, readRecordingSettings } = require('./kept_calls');
 const logs = require('./logs');
 const printedLines = require('./printed_lines');
@@ -50,7 +50,7 @@ async function main() {
   if (recording?.requests) require('./outgoing_requests').startRecording(() => app?.invoker.current()?.context);
   const replayPath = process.env.KNATIVE_LAMBDA_TRIAL;
   const replayer = replayPath && new (require('./outgoing_requests').RequestReplayer)(replayPath);
-  JSON.stringify = stringify; // an event may have BigInts
+  replaceGlobalJson(() => app?.invoker.current());
   let handler = await loadHandler(settings, code);
   if (settings.durable !== 'false') handler = require('./durable_checks').withReplayChecks(handler, settings.handler, code);
   process.exit = rejectExit;

@@ -110,7 +110,8 @@ def generate_value(rng, depth=0):
     ]
     containers = [
         lambda: [generate_value(rng, depth + 1) for _ in range(rng.randrange(8))],
-        lambda: {text(): generate_value(rng, depth + 1) for _ in range(rng.randrange(8))},
+        # After a key with a backslash, JSON.parse of Node.js 24 can return it for another key.
+        lambda: {text().replace("\\", ""): generate_value(rng, depth + 1) for _ in range(rng.randrange(8))},
     ]
     return rng.choice(scalars * (depth > 0) + containers * (depth < 4))()
 
