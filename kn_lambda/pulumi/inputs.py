@@ -59,6 +59,9 @@ def find_failures(inputs: Properties) -> Iterator[CheckFailure]:
             yield from (
                 CheckFailure(*entry) for entry in find_variable_problems({"secrets": secrets}, "spec")
             )
+        for path in _find_large_numbers(spec, "spec"):
+            reason = f"{path} is 2^53 or more in magnitude, and Pulumi rounds such numbers"
+            yield CheckFailure(path, f"{reason}; write it as a string, or set it in function.yaml")
         for section in sorted(spec.keys() & _RESERVED_SECTIONS):
             reason = f"spec.{section} is not allowed; use the input {_RESERVED_SECTIONS[section]}"
             yield CheckFailure(f"spec.{section}", reason)
@@ -66,6 +69,18 @@ def find_failures(inputs: Properties) -> Iterator[CheckFailure]:
         for name, value in env.items():
             if problem := _variable_problem(name, unwrap(value)):
                 yield CheckFailure(f"env.{name}", problem)
+
+
+def _find_large_numbers(value: Any, path: str) -> Iterator[str]:
+    """Yield the paths of numbers that may have been other integers. Pulumi's protocol has only doubles."""
+    if isinstance(value, dict):
+        for key, item in value.items():
+            yield from _find_large_numbers(item, f"{path}.{key}")
+    elif isinstance(value, list):
+        for index, item in enumerate(value):
+            yield from _find_large_numbers(item, f"{path}[{index}]")
+    elif isinstance(value, int | float) and abs(value) >= 2**53:
+        yield path
 
 
 def _type_problem(path: str, value: Any, expected: type) -> str:

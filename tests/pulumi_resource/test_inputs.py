@@ -56,6 +56,7 @@ def unreachable(home):
         ({"spec": {"env": {}}}, "spec.env", "use the input env"),
         ({"spec": {"source": {}}}, "spec.source", "use the input path"),
         ({"spec": {"schedules": [{"payload": Secret("x")}]}}, "spec", "must not contain a secret"),
+        ({"spec": {"schedules": [{"payload": -(2.0**53)}]}}, "spec.schedules[0].payload", "as a string"),
         ({"stage": "Staging"}, "stage", "invalid stage 'Staging'"),
         ({"spec": {"secrets": "KEY"}}, "spec.secrets", "must be a list of names"),
         ({"name": Secret("shop")}, "name", "must not contain a secret"),
