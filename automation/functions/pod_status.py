@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple
 from automation.functions.printed_lines import remove_invocations
 from automation.functions.shortages import QUOTA_FULL
 from components.manifests.function import CONTAINER
+from components.manifests.job_run import RUN
 from monitor.build_log import clean, tail
 from monitor.pod_status import PULL_FAILURES
 
@@ -153,6 +154,9 @@ def process_exits(pod: Json) -> Iterator[ProcessExit]:
     """Yield the last exit of the function's container, unless its pod was being deleted."""
     container = status_of_container(pod, CONTAINER)
     termination = last_termination(container)
+    if container in (pod.get("status", {}).get("initContainerStatuses") or ()) and _is_stop(termination):
+        # A Job's function is a sidecar. It restarts after a crash, and is stopped when its caller has ended.
+        termination = (container.get("lastState") or {}).get("terminated") or termination
     revision = pod["metadata"].get("labels", {}).get(REVISION_LABEL, "")
     if pod.get("status", {}).get("reason") == "Evicted" and container:
         # The kubelet may have removed the container, and then knows no time for it.
@@ -171,6 +175,12 @@ def process_exits(pod: Json) -> Iterator[ProcessExit]:
             "running" in container["state"],
             revision,
         )
+
+
+def _is_stop(termination: Json) -> bool:
+    """Return whether the kubelet may have ended a container. It kills one that ignores SIGTERM."""
+    is_signal = termination.get("exitCode") in (*_GRACEFUL_EXIT_CODES, 128 + signal.SIGKILL)
+    return is_signal and termination.get("reason") != "OOMKilled"
 
 
 def status_of_container(pod: Json, name: str) -> Json:
@@ -218,7 +228,9 @@ def _describe_termination(pod: Json, termination: Json) -> tuple[str, str]:
     code, log = int(termination["exitCode"]), termination.get("message") or ""
     reports_no_memory = code != _PERMANENT_FAILURE_EXIT_CODE and _OUT_OF_MEMORY.search(log)
     if termination.get("reason") == "OOMKilled" or reports_no_memory:
-        return f"out of memory{_memory_limit_note(pod)}; raise spec.resources.limits.memory", ""
+        is_job = RUN in pod.get("metadata", {}).get("labels", {})
+        setting = "spec.jobs.resources.memory" if is_job else "spec.resources.limits.memory"
+        return f"out of memory{_memory_limit_note(pod)}; raise {setting}", ""
     cause = f"exit code {code}"
     if code > 128 and code - 128 in set(signal.Signals):
         cause = f"signal {signal.Signals(code - 128).name}"

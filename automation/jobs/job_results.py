@@ -17,7 +17,7 @@ from typing import Any, Final, NamedTuple
 from automation.events import untrusted_json
 from automation.events.model import FunctionId
 from automation.events.outcome_events import InvocationIds, build_failure, build_response, is_from_wrapper
-from automation.events.results import MIN_ERROR_STATUS
+from automation.events.results import MIN_ERROR_STATUS, describe_error_status, unwrap_result
 from automation.functions.job_status import has_unreachable_pod, is_over, job_end
 from automation.functions.pod_status import last_container_exit
 from automation.functions.state import FunctionState
@@ -128,8 +128,11 @@ class JobRunWatcher:
             name = f"{job['metadata']['name'].rpartition('-')[0]}-{number + 1}"
             self._cluster.create(job_run.retry_job(dict(job), name))
         else:
-            kind = FAILURE_RESPONSE if outcome.message else SUCCEEDED
-            entry = _entry(job, kind, outcome.at, message=outcome.message, code=outcome.code)
+            message, code = outcome.message, outcome.code
+            status = unwrap_result(outcome.response_result)["statusCode"]
+            if not message and (message := describe_error_status(status)):
+                code = "RUNTIME_ERROR"
+            entry = _entry(job, FAILURE_RESPONSE if message else SUCCEEDED, outcome.at, message, code)
             self._store.add([replace(entry, result=outcome.result, cost_usd=cost_of(job, outcome.at))])
             if not _is_reported(job, pod, response):
                 self._publish_outcome(job, outcome)
@@ -151,8 +154,7 @@ class JobRunWatcher:
                 ids, {**error, "retryable": outcome.may_help}, outcome.at, will_replay=False, **context
             )
         else:
-            result = {"statusCode": outcome.status_code or 200, "body": json.loads(outcome.result or "null")}
-            event = build_response(ids, 200, {**context, "result": result}, outcome.at)
+            event = build_response(ids, 200, {**context, "result": outcome.response_result}, outcome.at)
         headers = dict(event.headers)
         try:
             self._broker.send(
@@ -182,7 +184,7 @@ class AttemptOutcome(NamedTuple):
 
     at: datetime.datetime
     message: str
-    """The failure message. Empty if the attempt succeeded."""
+    """The failure message. Empty if the handler has returned, even with an error status."""
     code: str = ""
     result: str = ""
     """What the handler returned, as JSON."""
@@ -190,6 +192,11 @@ class AttemptOutcome(NamedTuple):
     """The status of the result, if one is known."""
     may_help: bool = False
     """Whether a retry may succeed."""
+
+    @property
+    def response_result(self) -> Json:
+        """The `result` of the response event."""
+        return {"statusCode": self.status_code or 200, "body": json.loads(self.result or "null")}
 
 
 def attempt_outcome(job: Json, pod: Json | None, response: Json | None) -> AttemptOutcome:
@@ -203,11 +210,10 @@ def attempt_outcome(job: Json, pod: Json | None, response: Json | None) -> Attem
         # For the scheduler, a wrapper responds to a permanent error with status 200.
         if response["status"] < MIN_ERROR_STATUS and not {"contextId", "error"} <= fields.keys():
             if response.get("cut"):
+                status = _read_status(response)
                 if _is_reported(job, pod, response):  # The response event has the whole result.
-                    return AttemptOutcome(at, "", result=json.dumps(RESULT_TOO_LARGE))
-                return AttemptOutcome(
-                    at, RESULT_TOO_LARGE, "RUNTIME_ERROR", status_code=_read_status(response)
-                )
+                    return AttemptOutcome(at, "", result=json.dumps(RESULT_TOO_LARGE), status_code=status)
+                return AttemptOutcome(at, RESULT_TOO_LARGE, "RUNTIME_ERROR", status_code=status)
             result = fields.get("result", body)
             is_wrapped = isinstance(result, dict) and "body" in result
             value = result["body"] if is_wrapped else result

@@ -17,6 +17,7 @@ from automation.quotas.tenant_records import TenantRecords
 from automation.runs.record import run_id
 from automation.runs.store import Query, RunStore
 from components.manifests import job_run
+from components.manifests.function import CONTAINER
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
 from components.settings.tenant_quotas import DEFAULTS
@@ -134,6 +135,39 @@ def test_retries_only_retryable_failures(how, state, tries, world):
     world.round()
     assert (world.run.state, len(world.cluster.all)) == (state, tries)
     assert state == "running" or world.run.ended_at >= world.run.began_at
+
+
+@cases(
+    ({"statusCode": 500, "body": "bad"}, "the handler returned status 500"),
+    ({"statusCode": 200, "body": {"statusCode": "404", "error": "no"}}, "the handler returned status 404"),
+    ({"statusCode": 200, "body": {"statusCode": 500, "url": "checked"}}, ""),
+)
+def test_returned_error_status_fails_the_run_without_a_retry(result, message, world):
+    world.run_until(status=200, result=result)
+    assert (world.run.state, world.run.entry.message) == ("failed" if message else "succeeded", message)
+    assert (world.run.as_details_json()["result"], list(world.cluster.all)) == (result["body"], [FIRST])
+    assert json.loads(world.broker.send.call_args.args[0].body)["result"] == result
+
+
+OUT_OF_MEMORY = {"exitCode": 137, "reason": "OOMKilled"}
+MEMORY_ADVICE = "out of memory; raise spec.jobs.resources.memory"
+
+
+@cases(
+    *((OUT_OF_MEMORY, {"exitCode": code}, MEMORY_ADVICE) for code in (0, 137, 143)),
+    ({"exitCode": 139}, {"exitCode": 143}, "signal SIGSEGV"),
+    ({"exitCode": 1}, OUT_OF_MEMORY, MEMORY_ADVICE),
+)
+def test_crash_is_reported_instead_of_the_stop_after_it(earlier, later, reason):
+    at = "2026-01-31T12:00:00Z"
+    states = {"lastState": earlier, "state": later}
+    sidecar = {name: {"terminated": {**state, "finishedAt": at}} for name, state in states.items()}
+    pod = {
+        "metadata": {"labels": {job_run.RUN: RUN}},
+        "status": {"initContainerStatuses": [{"name": CONTAINER, **sidecar}]},
+    }
+    job = {"status": {"conditions": [{"type": "Failed", "status": "True", "lastTransitionTime": at}]}}
+    assert job_results.attempt_outcome(job, pod, None).message == f"the function's process exited: {reason}"
 
 
 def test_retries_keep_revision_and_stop_at_limit(idle):
