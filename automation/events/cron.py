@@ -5,6 +5,7 @@ A schedule has five fields, or six with seconds first. Names of months and weekd
 parsed, and the local platform invokes functions at these times.
 """
 
+import calendar
 import datetime
 import re
 import zoneinfo
@@ -23,6 +24,9 @@ _MACROS: Final = {
     "@midnight": "0 0 * * *",
     "@hourly": "0 * * * *",
 }
+_FIELD_SIZES: Final = (7, 12, 31, 24, 60, 60)
+"""The number of values of each field, from the weekday back to the second."""
+_LEAP_YEAR: Final = 2000
 _SECOND: Final = datetime.timedelta(seconds=1)
 _MINUTE: Final = datetime.timedelta(minutes=1)
 _SEARCH_LIMIT: Final = datetime.timedelta(days=5 * 366)
@@ -139,6 +143,22 @@ def parse(text: str, zone: str = "") -> Cron:
         either=not (_is_any(days) or _is_any(weekdays)),
         zone=time_zone(zone),
     )
+
+
+def find_impossibility(text: str) -> str:
+    """Return why a schedule would not run as it reads, or "". Raises CronError.
+
+    `parse` accepts such a schedule, because a deployed function may have one.
+    """
+    schedule = parse(text)
+    for field, size in zip(reversed(text.split()), _FIELD_SIZES, strict=False):
+        for step in re.findall(r"/0*([0-9]+)", field):
+            if int(step) > size:
+                return f"has the step {step} in a field of {size} values; use at most {size}"
+    longest_month = max(calendar.monthrange(_LEAP_YEAR, month)[1] for month in schedule.months)
+    if not schedule.either and min(schedule.days) > longest_month:
+        return f"never runs, because none of its months has day {min(schedule.days)}; choose another date"
+    return ""
 
 
 def translate_from_aws(text: str) -> str:

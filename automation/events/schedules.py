@@ -70,9 +70,12 @@ def _parse_schedule(fields: Fields) -> Schedule:
     syntax = SCHEDULE
     if translated := cron.translate_from_aws(str(fields.value("schedule"))):
         syntax = Syntax(f"a cron schedule; for this expression of AWS, write `{translated}`", is_schedule)
-    return Schedule(
+    schedule = Schedule(
         name=fields.required("name", syntax=_NAME),
         cron=cron.normalize(fields.required("schedule", syntax=syntax)),
         time_zone=fields.text("time_zone", syntax=_TIME_ZONE) or "",
         payload=json.dumps(fields.value("payload"), separators=(",", ":")),
     )
+    if is_schedule(schedule.cron) and (problem := cron.find_impossibility(schedule.cron)):
+        fields.add_problem("spec.schedules", f"`{schedule.cron}` {problem}")
+    return schedule

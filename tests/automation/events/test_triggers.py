@@ -4,8 +4,9 @@ import datetime
 
 from automation.events import cron
 from automation.events.cesql import TooExpensive, compile_expression, evaluates_true
+from automation.events.field_readers import Fields
 from automation.events.filters import InvalidFilter, parse_filter
-from automation.events.schedules import is_schedule
+from automation.events.schedules import is_schedule, schedules
 from automation.events.triggers import matcher, types_of
 from tests.automation.tables import cases, expect_error
 
@@ -122,3 +123,20 @@ def test_rejects_invalid_schedules(text, zone, why):
 )
 def test_normalizes_crontab_for_ping_source(written, taken):
     assert (is_schedule(written) and cron.normalize(written)) == taken
+
+
+@cases(
+    ("*/90 * * * *", "the step 90 in a field of 60 values"),
+    ("*/120 * * * * *", "the step 120 in a field of 60 values"),
+    ("0 1,2/48 * * *", "the step 48 in a field of 24 values"),
+    ("0 0 */45 * *", "the step 45 in a field of 31 values"),
+    ("0 0 * * */14", "the step 14 in a field of 7 values"),
+    ("0 0 30,31 feb *", "never runs"),
+    ("0 0 31 4,6 ?", "never runs"),
+    *((text, "") for text in ("*/60 */24 * * *", "0 0 29 2 *", "0 0 31 2,3 *", "0 0 31 2 mon", "@yearly")),
+)
+def test_rejects_schedule_that_would_not_run_as_it_reads(text, problem):
+    problems = []
+    schedules(Fields({"schedules": [{"name": "a", "schedule": text}]}, problems, "spec"))
+    assert [problem in each for each in problems] == [True] * bool(problem)
+    assert cron.parse(text)  # A deployed function may have it.
