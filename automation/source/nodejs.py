@@ -40,6 +40,7 @@ from automation.source.nodejs_build_scripts import (
     build_script_name,
     imports_build_output,
     lacks_compiler,
+    lacks_sources,
     list_unbuilt_packages,
     server_build_script,
     uses_development_packages,
@@ -161,6 +162,11 @@ def generate_files(
             raise InvalidManifest(
                 f"the {build_script_name(code)} script in package.json runs tsc, but no dependency provides "
                 "it; run `npm install --save-dev typescript`"
+            )
+        if needs_build and lacks_sources(code, repository):
+            raise InvalidManifest(
+                f"the {build_script_name(code)} script in package.json runs tsc, but the upload has no "
+                "tsconfig.json and no TypeScript files; if .funcignore lists them, remove those lines"
             )
         linked = [replace(each, development=each.place in dict(shared)) for each in root.linked]
         dev_packages = replace(dev_packages, member="") if dev_packages and shared else dev_packages

@@ -181,6 +181,13 @@ def lacks_compiler(code: Mapping[str, bytes], *, locked: bool) -> bool:
     return not any(b"typescript" in code[path] for path in manifests)
 
 
+def lacks_sources(code: Mapping[str, bytes], repository: Mapping[str, bytes]) -> bool:
+    """Return whether the build script only runs tsc, which would find nothing and print its help."""
+    return bool(_PLAIN_TSC.fullmatch(_build_script(code))) and not any(
+        path.endswith((*TYPESCRIPT, "tsconfig.json")) for path in (*code, *repository)
+    )
+
+
 def is_build_tool(code: Mapping[str, bytes], path: str) -> bool:
     """Return whether the build script runs this file, as in `node build.js`."""
     argument = re.compile(rf"[ /]{re.escape(path)}(?![\w.])")

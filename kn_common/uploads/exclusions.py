@@ -140,7 +140,8 @@ def summarize_paths(excluded: Collection[str], included: Collection[str]) -> lis
 
 def describe_excluded(names: str) -> str:
     """Return the message that lists excluded files."""
-    return f"excluded: {names} (to include a file, add the line !NAME to {FUNCIGNORE})"
+    for_folders = "; after the line *, a folder needs !NAME/**" if "/" in names else ""
+    return f"excluded: {names} (to include a file, add the line !NAME to {FUNCIGNORE}){for_folders}"
 
 
 def split_lines(content: bytes, name: str) -> list[str]:

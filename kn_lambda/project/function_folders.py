@@ -17,8 +17,10 @@ from automation.source.handler_files import (
 from automation.source.handler_selection import select
 from automation.source.languages import DetectedHandler, UnknownLanguage, detect
 from automation.source.limits import parent_folders
+from automation.source.manifest_files import InvalidManifest, read_json
 from automation.specs.manifest import MANIFESTS
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.project.package_json import MANIFEST
 
 _MAX_DEPTH: Final = 2
 """Search depth for functions, enough for `services/orders`."""
@@ -53,6 +55,11 @@ def reject_parent_folder(folder: Path, code: Code, handler: str) -> None:
     entry = detection.entry if detection else ""
     functions = _find_functions(code, 1 if detection else _MAX_DEPTH)
     if len(functions) > bool(detection) and not _is_function(code, entry, functions.values()):
+        try:
+            if code.get(MANIFEST):
+                read_json(code, MANIFEST)  # Its `main` may name the handler.
+        except InvalidManifest as error:
+            raise CommandError(str(error), Exit.USAGE_ERROR) from error
         manifests = (PurePosixPath(path) for path in code if PurePosixPath(path).name in MANIFESTS)
         names = sorted({*functions, *(str(path.parent) for path in manifests)})
         raise ParentFolderError(

@@ -67,10 +67,22 @@ def test_excludes_and_lists_ignored_files(files, sent, left_out, project):
     )
     assert {path for path in contents.files if not path.endswith("ignore")} == {"parser.py", *sent.split()}
     assert contents.left_out == names
-    assert (
-        contents.notices
-        == f"excluded: {', '.join(names)} (to include a file, add the line !NAME to .funcignore)"
+    assert contents.notices.startswith(
+        f"excluded: {', '.join(names)} (to include a file, add the line !NAME to .funcignore)"
     )
+
+
+def test_advice_for_a_folder_includes_it(project):
+    write_files(project, PARSER, {".funcignore": "*\n!parser.py\n!lib/"}, "lib/a/b.py")
+    assert "a folder needs !NAME/**" in collect_contents(project).notices
+    write_files(project, {".funcignore": "*\n!parser.py\n!lib/**"})
+    assert "lib/a/b.py" in collect_contents(project).files
+
+
+def test_invalid_package_json_is_reported_before_function_folders(project):
+    files = {"package.json": '{"main": "lib/start.js",}', "lib/start.js": "exports.handler = () => 1;"}
+    with raises_command_error("package.json is not valid JSON"):
+        collect_contents(write_files(project, files))
 
 
 MAIN = tree({"package.json": '{"main": "dist/index.js"}'}, handlers("dist/index.js"), "dist/lib/a.js build/x")

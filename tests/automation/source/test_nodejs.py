@@ -148,6 +148,7 @@ NO_COMPILER = "npm install --save-dev typescript"
     (project(dependencies={"a": "git+https://a.b/c.git"}), "installs a from Git"),
     (project(dependencies={"a": "owner/name#main"}), "installs a from Git"),
     (compiled(devDependencies={}), NO_COMPILER),
+    (compiled({"host.json": "{}"}), "no tsconfig.json and no TypeScript files; if .funcignore lists them"),
     (compiled(devDependencies={}, scripts={"build": "rm -rf dist && tsc -p ."}), NO_COMPILER),
     (compiled(devDependencies={}, scripts={"build": "node build.js"}), ""),
     (compiled(devDependencies={"@nestjs/cli": "^11"}), ""),
@@ -231,6 +232,7 @@ def test_rejects_misspelled_handler_before_build(named):
 )
 def test_runs_build_when_handler_imports_output(imported, builds):
     files = {"src/tea.js": "require('./tea')", "src/indirect.js": "require('../dist/a')", "dist/.gitkeep": ""}
+    files["tsconfig.json"] = "{}"
     build_context = context(compiled(files | {"handler.js": f"require('{imported}');\n{JS}"}), SLIM)
     assert (build_context.handler, "run build" in build_context.dockerfile) == ("handler.handler", builds)
 
