@@ -219,6 +219,15 @@ def test_javascript_parses_exactly_only_what_it_has_written(common, text, types)
         assert function.send({"expression": expression, "wei": WEI}).result == types
 
 
+@only("nodejs")
+def test_long_javascript_invocation_keeps_amounts_and_leaves_the_next_alone(common):
+    function = common({"parser.js": "exports.handler = (event) => eval(event.expression);"})
+    write = "for (let n = 0n; n < 100_001n; n++) globalThis.text = JSON.stringify([event.wei + n]);"
+    read = "typeof JSON.parse(text)[0]"
+    assert function.send({"expression": write + read, "wei": WEI}).result == "bigint"
+    assert function.send({"expression": read}).result == "number"
+
+
 @only("python", "nodejs")
 def test_web_application_gets_the_digits_of_fractions(run):
     function, data = run("own_server", **CUSTOM_SERVER), '{"data":[12345678901234567.89,1.10,"}\\"é,:"]}'

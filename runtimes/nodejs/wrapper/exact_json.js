@@ -17,7 +17,7 @@ let isMarking = false;
 
 // BigInts have a toJSON only while `stringify` needs it. A lasting one would hide them from the libraries that handle
 // them. A replacer, or defining the method for each call, would slow down the values that have no BigInt.
-Object.setPrototypeOf(BigInt.prototype, new Proxy({}, {
+Reflect.setPrototypeOf(BigInt.prototype, new Proxy({}, {
   get: (target, key, receiver) => (key === 'toJSON' && isMarking ? markInteger : Reflect.get(target, key, receiver)),
 }));
 

@@ -13,8 +13,12 @@ class WrittenTexts {
   #lengths = new Set();
   #doublesByDigest = new Map();
 
+  get isFull() {
+    return this.#doublesByDigest.size >= MAX_TEXTS;
+  }
+
   add(text, doubles) {
-    if (this.#doublesByDigest.size >= MAX_TEXTS) return;
+    if (this.isFull) return;
     this.#lengths.add(text.length);
     this.#doublesByDigest.set(digestOf(text), doubles);
   }
@@ -24,30 +28,29 @@ class WrittenTexts {
     const lookUp = (part) => this.#lengths.has(part.length) && this.#doublesByDigest.get(digestOf(part));
     const whole = lookUp(text.trim());
     if (whole) return [whole];
-    if (this.#doublesByDigest.size >= MAX_TEXTS) return [[]];
     return findLargeNumbers(text).length ? findContainers(text).map(lookUp).filter(Boolean) : [];
   }
 }
 
 /** `findInvocation` returns the current invocation, if there is one. */
 function replaceGlobalJson(findInvocation) {
-  const startup = {};
+  const background = {}; // owns the texts that are written outside of invocations, such as at startup
   const written = new WeakMap();
   const remember = (text, integers, marked) => {
     if (integers.every((digits) => Number.isSafeInteger(Number(digits)))) return;
     const doubles = new Set(findLargeNumbers(marked).map(({ start, end }) => marked.slice(start, end)));
     for (const digits of integers) doubles.delete(digits);
-    const owner = findInvocation() ?? startup;
+    const owner = findInvocation() ?? background;
     if (!written.has(owner)) written.set(owner, new WrittenTexts());
     written.get(owner).add(text, [...doubles]);
   };
   JSON.stringify = (value, replacer, space) => stringify(value, replacer, space, remember);
   JSON.parse = (source, reviver) => {
-    const [own, early] = [written.get(findInvocation()), written.get(startup)];
-    if (!own && !early) return nativeParse(source, reviver);
+    const [own, shared] = [written.get(findInvocation() ?? background), written.get(background)];
+    if (!own && !shared) return nativeParse(source, reviver);
     const text = `${source}`;
-    const found = [own, early].flatMap((texts) => texts?.find(text) ?? []);
-    return found.length ? parse(text, reviver, new Set(found.flat())) : nativeParse(text, reviver);
+    const found = [...new Set([own, shared])].flatMap((texts) => texts?.find(text) ?? []);
+    return found.length || own?.isFull ? parse(text, reviver, new Set(found.flat())) : nativeParse(text, reviver);
   };
 }
 
