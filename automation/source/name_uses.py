@@ -13,7 +13,7 @@ from automation.source import nodejs_syntax
 from automation.source.code import CHUNK_BYTES, Code
 from automation.source.go_handlers import go_package_files
 from automation.source.handler_files import GO_STRINGS_AND_COMMENTS, TYPESCRIPT
-from automation.source.python_modules import Function, Module, Modules, names_in
+from automation.source.python_modules import Function, Module, Modules, bound_names, names_in
 from kn_common import python_syntax
 
 Definitions = Iterator[tuple[str, str | set[str]]]
@@ -61,24 +61,22 @@ def _list_definitions(code: Code, modules: Modules, paths: list[str]) -> Definit
 
 
 def _define_python(module: Module) -> Definitions:
-    for statement in module.statements:
+    for number, statement in enumerate(module.statements):
         nodes = list(ast.walk(statement))
-        names = [node for node in nodes if isinstance(node, ast.Name)]
         if isinstance(statement, Function | ast.ClassDef):
-            local = {node.id for node in names if isinstance(node.ctx, ast.Store)}
-            local |= {node.arg for node in nodes if isinstance(node, ast.arg)}
-            lists = (node for node in nodes if isinstance(node, ast.arguments))
-            defaults = (value for each in lists for value in (*each.defaults, *each.kw_defaults) if value)
-            yield statement.name, (names_in(statement) - local).union(*map(names_in, defaults))
-        elif names:
-            # It assigns or changes the name that it starts with, as in `DECODERS["log"] = handler`.
-            first = min(names, key=lambda node: (node.lineno, node.col_offset))
-            if first.id in module.bindings and isinstance(first.ctx, ast.Load):
-                yield first.id, names_in(statement)
-    for name, values in module.bindings.items():
-        for value in values:
-            if isinstance(value, ast.expr):
-                yield name, value.id if isinstance(value, ast.Name) else names_in(value)
+            local = {each.id for each in nodes if isinstance(each, ast.Name) and type(each.ctx) is ast.Store}
+            local |= {each.arg for each in nodes if isinstance(each, ast.arg)}
+            own = statement.args if isinstance(statement, Function) else ast.Pass()  # It has the defaults.
+            yield statement.name, names_in(statement) - local | names_in(own)
+        elif targets := [name for name, value in bound_names(statement) if isinstance(value, ast.expr)]:
+            value = getattr(statement, "value", None)
+            yield targets[0], value.id if isinstance(value, ast.Name) else names_in(statement)
+            yield from ((target, targets[0]) for target in targets[1:])
+        else:
+            # It may change an object, as `DECODERS["log"] = handler` or `DECODERS.append(handler)` does.
+            yield (block := f"block {number}"), names_in(statement)
+            objects = (node.value for node in nodes if isinstance(node, ast.Subscript | ast.Attribute))
+            yield from ((each.id, {block}) for each in objects if isinstance(each, ast.Name))
 
 
 def _define_go(text: str) -> Definitions:

@@ -4,7 +4,6 @@ The parser is tree-sitter, which also returns a tree for a file with syntax erro
 input, so the parser's time and memory are limited. The tree is walked once and without recursion.
 """
 
-import bisect
 import functools
 import itertools
 import time
@@ -110,9 +109,10 @@ def read_outline(source: bytes, *, is_typescript: bool) -> Outline:
 
 
 def list_definitions(source: bytes, *, is_typescript: bool) -> Iterator[tuple[str, str | set[str]]] | None:
-    """Return a file's top-level names and exports as `name_uses.Definitions`, or None if it has errors."""
-    root = parse_script(source, is_typescript=is_typescript)
-    return None if root.has_error else _DefinitionReader(source).list_definitions(root)
+    """Return a file's top-level names and exports as `name_uses.Definitions`, or None if they are unclear."""
+    root, reader = parse_script(source, is_typescript=is_typescript), _DefinitionReader(source)
+    reader.read([root])
+    return None if root.has_error or reader.has_nested_exports else reader.list_definitions(root)
 
 
 def parse_script(source: bytes, *, is_typescript: bool) -> "Node":
@@ -410,24 +410,19 @@ class _Reader:
 class _DefinitionReader(_Reader):
     """Finds the names that each definition reads. An export and a variable with its name count as one."""
 
+    @property
+    def has_nested_exports(self) -> bool:
+        """Whether its exports contain each other so often that reading each would take too long."""
+        size = sum(node.end_byte - node.start_byte for node in self._exports.values() if node)
+        return size > _MAX_LINKS * len(self._source)
+
     def list_definitions(self, root: "Node") -> Iterator[tuple[str, str | set[str]]]:
-        self.read([root])
-        # Exports can be nested, so the tree is walked only once.
-        reads, declared = list[tuple[int, str]](), list[tuple[int, str]]()
-        for node in walk_tree(root):
-            if name := self._read_name(node):
-                reads.append((node.start_byte, name))
-            for local in _children(node) if node.type == "formal_parameters" else _list_declared(node):
-                declared.append((local.start_byte, self._text(local)))
-        declared.sort()
-
-        def select(names: list[tuple[int, str]], node: "Node") -> set[str]:
-            start, end = (bisect.bisect(names, (each, "")) for each in (node.start_byte, node.end_byte))
-            return {name for _, name in names[start:end]}
-
         for name, value in (*self._list_top_level(root), *self._exports.items()):
             if value:
-                yield name, self._read_name(value) or select(reads, value) - select(declared, value)
+                nodes = list(walk_tree(value))
+                local = {self._text(each) for node in nodes for each in _list_declared(node)}
+                free = (node for node in nodes if node.type not in _NAMES or self._text(node) not in local)
+                yield name, self._read_name(value) or set(map(self._read_name, free)) - {""}
 
     def _read_name(self, node: "Node") -> str:
         """Return the variable or the export that an expression consists of, if any."""
@@ -453,5 +448,7 @@ class _DefinitionReader(_Reader):
 
 
 def _list_declared(node: "Node") -> list["Node"]:
+    if node.type == "formal_parameters":
+        return _children(node)
     field_name = _DECLARING_FIELDS.get(node.type)
     return node.children_by_field_name(field_name) if field_name else []

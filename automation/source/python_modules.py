@@ -40,7 +40,7 @@ class Module:
         self.bindings: dict[str, list[ast.AST | Import]] = {}
         """The definitions, assigned values and imports of each name, in order. `*` has the star imports."""
         for statement in self.statements:
-            for name, value in _bound_names(statement):
+            for name, value in bound_names(statement):
                 self.bindings.setdefault(name, []).append(value)
         self._tree = statements
 
@@ -73,7 +73,7 @@ class Module:
         """Yield all imports, including those inside functions."""
         for node in self.walk():
             if isinstance(node, ast.Import | ast.ImportFrom):
-                yield from (value for _, value in _bound_names(node) if isinstance(value, Import))
+                yield from (value for _, value in bound_names(node) if isinstance(value, Import))
 
 
 class Modules:
@@ -146,7 +146,8 @@ def required_count(function: Function) -> int:
     return len(parameters(function)) - len(function.args.defaults)
 
 
-def _bound_names(statement: ast.stmt) -> Iterator[tuple[str, ast.AST | Import]]:
+def bound_names(statement: ast.stmt) -> Iterator[tuple[str, ast.AST | Import]]:
+    """Yield the names that a statement binds, each with its definition, value or import."""
     if isinstance(statement, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
         yield statement.name, statement
     elif isinstance(statement, ast.Assign | ast.AnnAssign) and statement.value:

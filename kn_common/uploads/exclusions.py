@@ -70,7 +70,7 @@ def find_excluded(
             prefix + name for name in names if prefix + name in credentials and naming.find_last(name) >= 0
         }
     if not may_guess:
-        guessed = (credentials - excluded) | (excluded - decided if is_ignored_guess else set())
+        guessed = (credentials - excluded) | (excluded - decided - applied if is_ignored_guess else set())
         _reject_unconfirmed(select_own_files(guessed, paths, read), paths, read, max_characters)
     excluded |= credentials
     # The control plane applies this rule again, and needs the `!` lines to keep the same files.

@@ -181,6 +181,8 @@ PADDING = "\n" * 300_000
     indirect=("a.py", f"{PY}class A:\n  def run(self, b): handler(b)\ndef parse(b): A().run(b)"),
     table=("a.py", f"{PY}ALL = dict(log=handler)\ndef parse(b): ALL['log'](b)"),
     filled_table=("a.py", f"{PY}ALL = []\nALL.append(handler)\ndef parse(b): ALL[0](b)"),
+    comprehension=("a.py", f"{PY}ALL = {{}}\nALL[0] = [handler for t in T]\ndef parse(b): ALL[0][0](b)"),
+    loop=("a.py", f"{PY}ALL = dict()\nfor t in TOPICS: ALL[t] = handler\ndef parse(b): ALL[0](b)"),
     default=("a.py", f"{PY}def parse(b, handler=handler): handler(b)"),
     wrapper=("a.py", f"{PY}main = checked(handler)"),
     by_other_name=("a.py", f"{PY}lambda_handler = handler\ndef parse(b): handler(b)"),
@@ -196,6 +198,7 @@ PADDING = "\n" * 300_000
         "a.ts",
         f"{HANDLER_MJS}const a = []; a.push(handler);\nexport const main = (b: B) => a[0](b)",
     ),
+    local_copy=("a.js", f"{JS}exports.parse = (b) => {{ const handler = exports.handler; handler(b) }}"),
     imported=(
         "a.mjs",
         "import { handler } from 'b'; export { handler }; export const main = (b) => handler(b)",
@@ -215,6 +218,7 @@ def test_handler_that_another_entry_function_uses_is_ambiguous(path, text):
 
 @cases(
     alias=("a.py", f"{PY}run = handler\nmain = run"),
+    chained_alias=("a.py", "handler = main = wrap(decode)"),
     trial=("a.py", f"{PARSE}{PY}def main(): print(handler(1))\nif __name__ == '__main__': handler(1)"),
     top_level_trial=("a.py", f"def parse(b): print(b)\n{PY}print(handler(1))"),
     local_variable=("a.py", f"{PY}def parse(log):\n  handler = ALL[log]\n  handler(log)"),
