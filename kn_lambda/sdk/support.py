@@ -152,6 +152,18 @@ class SupportMethods:
         """Run a paused function again."""
         self._transport.request("DELETE", function_path(qualify_name(name, stage), "pause"))
 
+    @translate_errors()
+    def purge_backlog(self, name: str, *, stage: str = PRODUCTION) -> int:
+        """Delete the events that wait for a function, and return their number."""
+        path, count = function_path(qualify_name(name, stage), "backlog"), 0
+        while True:
+            report = self._transport.request("DELETE", path).json()
+            count += report["purged"]
+            if report["complete"]:
+                return count
+            if not report["purged"]:
+                raise Unavailable("the dead-letter queue could not be read in time; retry later")
+
     def _read_pages(self, path: str, **query: object) -> Iterator[dict[str, Any]]:
         while True:
             yield (page := self._transport.get(path, **query))

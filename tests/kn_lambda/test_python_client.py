@@ -258,6 +258,17 @@ def test_dry_run_of_a_tenant_deletion_sends_nothing_else(plane):
     assert [request.query for request in plane.requests] == [{"dry_run": "true"}]
 
 
+def test_purge_continues_until_it_is_complete_or_makes_no_progress(plane):
+    reports = ((1000, False), (7, True), (0, False))
+    plane.answers = [Response(200, {"purged": count, "complete": is_done}) for count, is_done in reports]
+
+    assert plane.client.purge_backlog(NAME) == 1007
+    with pytest.raises(Unavailable):
+        plane.client.purge_backlog(NAME)
+
+    assert {(each.method, each.path) for each in plane.requests} == {("DELETE", f"/functions/{NAME}/backlog")}
+
+
 def test_deployment_without_a_spec_keeps_the_settings(plane):
     for spec, command in ((None, "service.update"), ({}, "function.deploy")):
         plane.answers = [
