@@ -7,6 +7,8 @@ from typing import Final
 
 CALL: Final = "CALL"
 """The event with which `monitor.caller` invokes a function."""
+REVISION: Final = "REVISION"
+"""The number of that function's revision."""
 
 # `monitor.schedule`
 JOB_NAME: Final = "JOB_NAME"

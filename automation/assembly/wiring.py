@@ -276,6 +276,7 @@ def create_automation(deps: Dependencies) -> Automation:
         scheduler=deps.scheduler,
         backend=deps.outcome_sink,
         find_sender=senders.find,
+        find_revision=automation.lookups.find_revision,
         stored=automation.stored_callbacks if settings.triggers else None,
         system=system,
     )

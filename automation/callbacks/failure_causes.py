@@ -56,14 +56,17 @@ class FailureCauses:
             outcome = replace(outcome, code="SYSTEM_ERROR")
         elif message == INTERRUPTED and notice.meta.is_from_broker:
             with contextlib.suppress(PlatformError):  # The scheduler's callbacks need no storage.
-                message = await self._explain_crash(await self.get_state(function), notice, outcome)
+                if crash := await self._record_crash(await self.get_state(function), notice, outcome):
+                    message, outcome = crash.interruption, replace(outcome, knative_revision=crash.revision)
         return replace(outcome, error=message + separator + addition)
 
-    async def _explain_crash(self, state: FunctionState, notice: Notice, outcome: Outcome) -> str:
+    async def _record_crash(
+        self, state: FunctionState, notice: Notice, outcome: Outcome
+    ) -> ProcessExit | None:
         now = self.system.now()
         failed_at = min(notice.meta.time or now, now)
         if (process_exit := await self._await_exit(state.function, failed_at)) is None:
-            return INTERRUPTED
+            return None
         # A wrapper reports a crash only if the same pod gets the event again.
         if outcome.event_source:
             numbers = (each.number for each in state.deployments if each.revision == process_exit.revision)
@@ -80,7 +83,7 @@ class FailureCauses:
                 correlation_id=notice.meta.correlation_id,
             )
             await self.record(entry)
-        return process_exit.interruption
+        return process_exit
 
     async def _await_exit(self, function: FunctionId, failed_at: datetime.datetime) -> ProcessExit | None:
         """The wait is relative to the failure, so outcomes that were queued do not wait again."""

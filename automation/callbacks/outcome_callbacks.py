@@ -7,7 +7,9 @@ The scheduler gets only the outcomes that have a `contextId`.
 
 import asyncio
 import contextlib
+import datetime
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
 
 from automation.callbacks.callback_requests import (
     Receiver,
@@ -37,12 +39,14 @@ class OutcomeCallbacks:
         scheduler: AsyncEventSink | None,
         backend: AsyncEventSink | None,
         find_sender: Callable[[str, str], Awaitable[FunctionId | None]],
+        find_revision: Callable[[FunctionId, str, datetime.datetime], Awaitable[int | None]],
         stored: StoredCallbacks | None = None,
         system: System = REAL,
     ) -> None:
         self._scheduler = scheduler
         self._backend = backend
         self._find_sender = find_sender
+        self._find_revision = find_revision
         self._stored = stored
         self._system = system
 
@@ -89,7 +93,14 @@ class OutcomeCallbacks:
         # A function chooses the source and the data of its events, but not their tenant.
         if function and outcome.tenant not in ("", function.third_party_id):
             return
-        request = build_callback(notice.meta, outcome, function, self._system.now())
+        now = self._system.now()
+        if function and outcome.knative_revision:
+            with contextlib.suppress(PlatformError):  # A result must not wait for the storage.
+                number = await self._find_revision(
+                    function, outcome.knative_revision, notice.meta.time or now
+                )
+                outcome = replace(outcome, revision=number)
+        request = build_callback(notice.meta, outcome, function, now)
         await self._send(self._backend, Receiver.BACKEND, request, outcome, function)
 
     async def _find_function(self, notice: Notice, outcome: Outcome) -> FunctionId | None:

@@ -14,7 +14,7 @@ from automation.events import untrusted_json
 from automation.events.field_readers import header_attributes
 from automation.events.http_event import structured_attributes
 from automation.events.model import FunctionId
-from automation.events.outcome_events import InvocationIds, build_response
+from automation.events.outcome_events import InvocationIds, build_response, read_revision_field
 from automation.invocations.function_events import check_event, is_event, parsing_cost
 from automation.invocations.gateway_errors import (
     MAX_RESTART_SECONDS,
@@ -118,17 +118,20 @@ def forbid_retries(response: HttpResponse) -> HttpResponse:
     """Turn a handler's retryable failure into a permanent one, which is neither retried nor replayed."""
     if not has_handler_failed(response):
         return response
-    document = untrusted_json.loads_or_text(response.body[:_MAX_PLAIN_RESULT_BYTES].decode(errors="replace"))
+    document = untrusted_json.loads_or_text(
+        text := response.body[:_MAX_PLAIN_RESULT_BYTES].decode(errors="replace")
+    )
     error = document.get("error") if is_event(response.headers) and isinstance(document, dict) else None
     fallback = {
         "code": "TIMEOUT_ERROR" if response.status == 504 else "RUNTIME_ERROR",
         "message": describe_status(response.status),
     }
-    return _build_permanent_failure(error or fallback)
+    return _build_permanent_failure(error or fallback, **read_revision_field(text))
 
 
-def _build_permanent_failure(error: object) -> HttpResponse:
-    return HttpResponse(422, {"content-type": "application/json"}, json.dumps({"error": error}).encode())
+def _build_permanent_failure(error: object, **fields: str) -> HttpResponse:
+    body = json.dumps({**fields, "error": error}).encode()
+    return HttpResponse(422, {"content-type": "application/json"}, body)
 
 
 def _build_rejection(function: FunctionId, error: InvalidEvent) -> HttpResponse:

@@ -39,6 +39,8 @@ class FunctionSettings(NamedTuple):
     """Whether the cluster has no room for an instance that the function needs."""
     revision: int = 0
     """The number of its newest revision that has started, or 0 if that is unknown."""
+    knative_revision: str = ""
+    """The name of that revision in Knative, or empty if it is unknown."""
     ordered: bool = False
     """`spec.ordered`. With `durable`, the function is paused."""
     is_outdated: bool = False
@@ -102,6 +104,7 @@ class FunctionSettingsCache:
                 attempts=int(fields.get("attempts", 0)),
                 waits_for_capacity="waits_for_capacity" in fields,
                 revision=int(fields.get("revision", settings.revision)),
+                knative_revision=str(fields.get("knative_revision", "")),
                 ordered="ordered" in fields,
                 is_outdated=False,
             )

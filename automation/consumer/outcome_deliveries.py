@@ -13,6 +13,7 @@ from http import HTTPStatus
 from typing import Final, NamedTuple, Protocol
 
 from automation.consumer import backoff, messages
+from automation.consumer.function_settings import FunctionSettings
 from automation.consumer.http_client import HttpResponse
 from automation.consumer.messages import Progress
 from automation.consumer.outbox import Outbox
@@ -41,7 +42,9 @@ _MAX_ERROR_CHARACTERS: Final = 400
 class Backend(Protocol):
     """The receiver at `outcomeCallbackUri`."""
 
-    def build_request(self, headers: dict[str, str], body: bytes, function: FunctionId) -> Message | None:
+    def build_request(
+        self, headers: dict[str, str], body: bytes, function: FunctionId, settings: FunctionSettings
+    ) -> Message | None:
         """Return the callback for a function's response, or None if the control plane must send it."""
 
     async def send(self, request: Message, function: FunctionId) -> None:
@@ -74,7 +77,9 @@ class OutcomeDeliveries:
         if self._backend:
             self._backend.close()
 
-    async def prepare(self, function: FunctionId, response: HttpResponse) -> DirectCallback | None:
+    async def prepare(
+        self, function: FunctionId, response: HttpResponse, settings: FunctionSettings
+    ) -> DirectCallback | None:
         """Return a result's callback with one of CALLBACK_SLOTS acquired, or None if it must be published."""
         replica = self._replica
         if not self._backend or replica.outcomes.is_slow(function.owner):
@@ -82,7 +87,7 @@ class OutcomeDeliveries:
         # With these, a retry needs no record of the function, which may be deleted meanwhile.
         names = {"ce-subject": str(function), f"ce-{TENANT_ATTRIBUTE}": function.third_party_id}
         headers = {**response.headers, **names}
-        request = self._backend.build_request(headers, response.body, function)
+        request = self._backend.build_request(headers, response.body, function, settings)
         return DirectCallback(function, request, headers) if request and await self._acquire_slot() else None
 
     async def post(self, callback: DirectCallback) -> HttpResponse | None:

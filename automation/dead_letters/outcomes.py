@@ -19,7 +19,13 @@ from automation.events.http_binding import PREFIX
 from automation.events.http_event import HttpEvent
 from automation.events.json_members import find_string
 from automation.events.model import FunctionId, ResponseEvent
-from automation.events.outcome_events import InvocationIds, build_failure, is_from_wrapper, mark_discarded
+from automation.events.outcome_events import (
+    InvocationIds,
+    build_failure,
+    is_from_wrapper,
+    mark_discarded,
+    read_revision_field,
+)
 from components.event_paths import FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from components.manifests.amqp_variables import ReplayLimit
 from components.manifests.function_defaults import RETRIES
@@ -66,11 +72,9 @@ def build_outcome(
     # A scheduler takes the first result for the final one.
     context = {} if will_replay else _read_context(dead_letter)
     ids = InvocationIds.read(function, info.attributes)
-    if message == causes.INTERRUPTED:  # The control plane records the run, which no wrapper has reported.
-        cause = {"causationsource": ids.source, "causationtype": ids.event_type}
-        ids = ids._replace(extensions={**ids.extensions, **cause})
     # The IDs are in the data, because the receiver's URL does not always tell the function's Kubernetes name.
-    outcome = build_failure(ids, error, now, will_replay=will_replay, **context, **vars(function))
+    fields = {**context, **read_revision_field(response), **vars(function)}
+    outcome = build_failure(ids, error, now, will_replay=will_replay, **fields)
     return _mark_discarded(outcome) if is_discarded else outcome
 
 

@@ -29,6 +29,7 @@ from automation.events.http_binding import HOLDS_EVENTS, STRUCTURED
 from automation.events.json_text import JsonText, encode
 from automation.events.model import EventMeta, FunctionId, Invocation, Reply, ResponseEvent, Sender
 from automation.events.outbox_events import derive_event_id
+from automation.events.outcome_events import add_revision
 from automation.events.types import TYPE_PREFIX
 from automation.functions import revisions
 from automation.functions.replies import ACCEPTED
@@ -370,6 +371,9 @@ class DurableFunctions:
 
     def result_event(self, execution: Execution) -> ResponseEvent:
         """Return a finished run's result as a function response event."""
+        return add_revision(self._build_response(execution), execution.revisions[-1])
+
+    def _build_response(self, execution: Execution) -> ResponseEvent:
         invocation = self._invocation(execution, None, execution.origin["invocation_id"])
         function = invocation.function
         ended_at = datetime.datetime.fromtimestamp(execution.ended_at or execution.now, datetime.UTC)

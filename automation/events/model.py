@@ -530,7 +530,11 @@ class Outcome:
     """Whether the failed event has no dead letter, because its tenant is above its share."""
     event_source: str = ""
     event_type: str = ""
-    """The other attributes of the invoking event, if the function has crashed."""
+    """The other attributes of the invoking event. Images built by 0.7.0 or earlier do not name them."""
+    knative_revision: str = ""
+    """Name of the Knative revision that ran, or empty if it is unknown."""
+    revision: int | None = None
+    """Number of the function's revision that ran. A wrapper knows only `knative_revision`."""
     context_id: str
     """Scheduler context of the run. Empty if the scheduler does not wait for it."""
     entries: JsonText

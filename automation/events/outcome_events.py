@@ -6,7 +6,9 @@ know which attempt is the last one, or when a durable run has ended.
 
 import datetime
 import json
+import re
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any, Final, NamedTuple, Self
 
 from automation.events.encoding import to_binary_headers
@@ -25,7 +27,13 @@ WILL_REPLAY: Final = "willreplay"
 """Extension attribute of the event for a dead letter. It repeats the data's `willReplay` for filters."""
 EVENT_DISCARDED_HEADER: Final = "ce-eventdiscarded"
 """Marks the failure of an event that has no dead letter, because its tenant is above its share."""
+REVISION: Final = "revision"
+"""Extension attribute with the number of the revision that ran a Job or ended a durable run."""
+KNATIVE_REVISION: Final = "knativeRevision"
+"""The field in which a wrapper names its Knative revision."""
 
+_KNATIVE_REVISION_FIELD: Final = re.compile(rf'"{KNATIVE_REVISION}": ?"([a-z0-9-]+)"')
+"""Quotes inside JSON strings are escaped, so no error message can match."""
 _DATA_START: Final = '{"functionName":'
 _INHERITED_ATTRIBUTES: Final = (*TRACE, "hops", "lambdachain")
 
@@ -65,6 +73,7 @@ def build_response(
     """Return a response event: success, timeout or error, by its status."""
     event_type = SUCCESS if status < 300 else TIMEOUT if status == 504 else ERROR
     name, kind = ids.function.name, event_type.rpartition(".")[2]
+    cause = {"causationsource": ids.source, "causationtype": ids.event_type}
     attributes = {
         "id": derive_event_id(str(ids.function), ids.source, ids.event_id, f"{kind} {now.isoformat()}"),
         "type": event_type,
@@ -73,6 +82,7 @@ def build_response(
         "time": now.isoformat(),
         "correlationid": ids.correlation_id,
         "causationid": ids.event_id,
+        **{name: value for name, value in cause.items() if value},
         **ids.extensions,
     }
     fields = {"functionName": name, "invocationId": ids.invocation_id, "correlationId": ids.correlation_id}
@@ -90,6 +100,17 @@ def build_failure(
     ids = ids._replace(extensions={**ids.extensions, WILL_REPLAY: json.dumps(will_replay)})
     status = 504 if error["code"] == "TIMEOUT_ERROR" else 500
     return build_response(ids, status, {**data, "error": error, "willReplay": will_replay}, now)
+
+
+def add_revision(event: ResponseEvent, number: int) -> ResponseEvent:
+    """Return a response event with the number of the revision that ran."""
+    return replace(event, headers={**event.headers, **to_binary_headers({REVISION: str(number)})})
+
+
+def read_revision_field(response: str) -> dict[str, str]:
+    """Return the field with the Knative revision from the start of a response, if it has one."""
+    match = _KNATIVE_REVISION_FIELD.search(response)
+    return {KNATIVE_REVISION: match[1]} if match else {}
 
 
 def mark_discarded(headers: Mapping[str, str], body: bytes) -> tuple[dict[str, str], bytes]:

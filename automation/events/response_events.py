@@ -1,5 +1,6 @@
 """Parses function response events, and events that are only counted."""
 
+import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -7,6 +8,7 @@ from automation.events import function_ids
 from automation.events.field_readers import ParseContext, Rule
 from automation.events.json_text import EMPTY_LIST, JsonText, to_json_text
 from automation.events.model import Notice, Outcome
+from automation.events.outcome_events import KNATIVE_REVISION, REVISION
 from automation.events.results import UnreadableValue, decode_body, unwrap_result
 
 
@@ -21,12 +23,15 @@ def _read_outcome(context: ParseContext, *, succeeded: bool) -> Outcome:
         succeeded, body, error = False, None, error or {"message": message}
     has_encoded_entries = context_id and (returned is not result or isinstance(body, str))
     decoded = decode_body(returned) if has_encoded_entries else None
+    revision, knative_revision = str(context.attributes.get(REVISION)), response.get(KNATIVE_REVISION)
     return Outcome(
         succeeded=succeeded,
         tenant=str(context.attributes.get(function_ids.TENANT_ATTRIBUTE) or ""),
         event_id=str(context.attributes.get("causationid") or ""),
         event_source=str(context.attributes.get("causationsource") or ""),
         event_type=str(context.attributes.get("causationtype") or ""),
+        knative_revision=knative_revision if isinstance(knative_revision, str) else "",
+        revision=int(revision) if re.fullmatch("[1-9][0-9]{0,8}", revision) else None,
         result=to_json_text(body),
         code=str(error.get("code") or "RUNTIME_ERROR"),
         error="" if succeeded else str(error.get("message") or "the function failed"),

@@ -1,5 +1,6 @@
 """The earlier revisions that a function retains, and how a rollback selects one."""
 
+import datetime
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Final
@@ -43,6 +44,23 @@ def list_pending(state: FunctionState) -> list[Build | Deployment]:
 def list_secrets(users: Iterable[Build | Deployment]) -> set[str]:
     """Return `SECRET/KEY` for each secret that these revisions or changes read."""
     return {f"{each.secret}/{each.key}" for user in users for each in user.spec.configuration.secrets}
+
+
+def find_number(state: FunctionState, knative_revision: str, ran_at: datetime.datetime) -> int | None:
+    """Return the number of the revision that a Knative revision was at that time, or None if it is uncertain.
+
+    Knative uses a name again after its Service was deleted. A wrapper's times are rounded down to seconds.
+    """
+    candidates = [each for each in state.deployments if each.deployed_at.replace(microsecond=0) <= ran_at]
+    if named := [each for each in candidates if each.revision == knative_revision]:
+        return named[-1].number or None
+    if not candidates or (newest := candidates[-1]) is not state.deployment or newest.revision:
+        return None
+    if state.shutdown or (state.rollout and state.rollout.awaits_stable):
+        return None  # An earlier deployment may have got a new Knative revision.
+    # The newest one serves before its name is recorded. Knative's names end in an increasing number.
+    is_next = all(each.revision and each.revision < knative_revision for each in state.previous[-1:])
+    return newest.number if is_next else None
 
 
 def find_substitute(state: FunctionState, deployment: Deployment) -> Deployment:

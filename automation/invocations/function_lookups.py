@@ -1,10 +1,12 @@
 """Looks up a function's name, pods and settings for a request, without blocking the event loop."""
 
+import datetime
+
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.events.model import FunctionId
 from automation.function_stacks.names import FunctionNames
-from automation.functions import program
+from automation.functions import program, revisions
 from automation.functions.state import FunctionState
 from automation.invocations.capacity_monitor import CapacityMonitor
 from automation.invocations.invoker import require_deployment
@@ -51,6 +53,15 @@ class FunctionLookups:
             peer, await self.resolve(function) if peer.service_account else function
         )
 
+    async def find_revision(
+        self, function: FunctionId, knative_revision: str, ran_at: datetime.datetime
+    ) -> int | None:
+        """Return the number of the revision that has run, if it is known. Raises PlatformError."""
+        state = await self._states.get_async(function)
+        if state.rollout and all(each.revision != knative_revision for each in state.deployments):
+            state = await self._read_rollout(function)
+        return revisions.find_number(state, knative_revision, ran_at)
+
     def is_ordered(self, state: FunctionState) -> bool:
         """A function's Service changes before its record, and its record outlasts a lost Service."""
         is_recorded = state.deployment and state.deployment.configuration.ordered
@@ -64,16 +75,19 @@ class FunctionLookups:
         """Return how the consumer delivers a function's events. Raises PlatformError."""
         state = await self._states.get_async(function)
         if state.rollout and state.rollout.is_starting:
-            state = await self._readers.run(
-                lambda: self._states.get_with_rollout(function), requester(function.owner)
-            )
+            state = await self._read_rollout(function)
         deployment = require_deployment(state)
         settings = program.delivery_settings(state, deployment, self._settings)
         if self.is_ordered(state):
             settings["ordered"] = True
         if not (state.rollout and state.rollout.is_starting):  # Until then, events reach the revision before.
-            settings["revision"] = deployment.number
+            settings |= {"revision": deployment.number, "knative_revision": deployment.revision}
         if not settings["durable"] and (shortage := self.find_shortage(function)):
             # One request makes Knative keep asking for an instance. The other events wait in the backlog.
             settings |= {"waits_for_capacity": True} | ({} if shortage.has_instance else {"concurrency": 1})
         return settings
+
+    async def _read_rollout(self, function: FunctionId) -> FunctionState:
+        return await self._readers.run(
+            lambda: self._states.get_with_rollout(function), requester(function.owner)
+        )

@@ -44,7 +44,7 @@ def _start_attributes(invocation: Invocation, **attributes: str | None) -> dict[
     original = {
         "id": meta.id,
         "source": meta.source,
-        "type": _handler_event_type(invocation),
+        "type": handler_event_type(invocation),
         "invocationId": invocation.invocation_id,
         "metadata": invocation.metadata,
     }
@@ -77,14 +77,14 @@ def direct_request(invocation: Invocation, deadline: datetime.datetime | None) -
     attributes = _attributes(
         invocation,
         id=invocation.meta.id,
-        type=_handler_event_type(invocation),
+        type=handler_event_type(invocation),
         source=invocation.meta.source,
         subject=str(invocation.function),
     )
     return encode_event(attributes, _content(invocation, encode(data)))
 
 
-def _handler_event_type(invocation: Invocation) -> str:
+def handler_event_type(invocation: Invocation) -> str:
     """Return the event type that the handler sees. A schedule's PingSource type is replaced."""
     return SCHEDULED if invocation.meta.type == PING else invocation.meta.type
 

@@ -15,6 +15,7 @@ from automation.events.outcome_events import InvocationIds, build_response
 from automation.events.results import MIN_ERROR_STATUS, describe_error_status, unwrap_result
 from automation.functions.state import FunctionState
 from automation.invocations.gateway_errors import was_function_reached
+from automation.invocations.messages import handler_event_type
 from automation.runs.record import FAILURE_RESPONSE, SUCCEEDED, Entry, TriggeringEvent
 
 MAX_RESPONSE_BYTES: Final = 4 * 1024 * 1024
@@ -176,7 +177,13 @@ def response_event(
     """Return a response event on the function's behalf: success, timeout or error, by its status."""
     function, meta = invocation.function.with_name(name), invocation.meta
     ids = InvocationIds(
-        function, meta.source, meta.id, invocation.invocation_id, invocation.correlation_id, invocation.chain
+        function=function,
+        source=meta.source,
+        event_id=meta.id,
+        invocation_id=invocation.invocation_id,
+        correlation_id=invocation.correlation_id,
+        extensions=invocation.chain,
+        event_type=handler_event_type(invocation),
     )
     return build_response(ids, status, data, now)
 

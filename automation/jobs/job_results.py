@@ -16,7 +16,13 @@ from typing import Any, Final, NamedTuple
 
 from automation.events import untrusted_json
 from automation.events.model import FunctionId
-from automation.events.outcome_events import InvocationIds, build_failure, build_response, is_from_wrapper
+from automation.events.outcome_events import (
+    InvocationIds,
+    add_revision,
+    build_failure,
+    build_response,
+    is_from_wrapper,
+)
 from automation.events.results import MIN_ERROR_STATUS, describe_error_status, unwrap_result
 from automation.functions.job_status import has_unreachable_pod, is_over, job_end
 from automation.functions.pod_status import last_container_exit
@@ -155,7 +161,7 @@ class JobRunWatcher:
             )
         else:
             event = build_response(ids, 200, {**context, "result": outcome.response_result}, outcome.at)
-        headers = dict(event.headers)
+        headers = dict(add_revision(event, _read_revision(job)).headers)
         try:
             self._broker.send(
                 Message(body=event.body, content_type=headers.pop("content-type"), headers=headers)
@@ -252,16 +258,19 @@ def _read_event(job: Json) -> Any:
     return json.loads(job_run.event_of(caller))
 
 
+def _read_revision(job: Json) -> int:
+    return int(job["spec"]["template"]["metadata"]["annotations"][NUMBER])
+
+
 def _entry(job: Json, kind: str, at: datetime.datetime, message: str = "", code: str = "") -> Entry:
     event = _read_event(job)
-    template = job["spec"]["template"]["metadata"]
     return Entry(
         kind=kind,
         function=FunctionId.from_labels(job),
         event=TriggeringEvent(id=event["id"], source=event["source"], type="job.start"),
         at=at,
         pod=job["metadata"]["name"],
-        revision=int(template["annotations"][NUMBER]),
+        revision=_read_revision(job),
         message=message,
         code=code,
         correlation_id=event["correlationid"],

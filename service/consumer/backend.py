@@ -1,5 +1,7 @@
 """Reads a function's result and posts it to the backend, with the code that the control plane uses."""
 
+from dataclasses import replace
+
 from automation.callbacks.callback_requests import (
     Receiver,
     apply_http_response,
@@ -7,6 +9,7 @@ from automation.callbacks.callback_requests import (
     send_callback,
 )
 from automation.concurrency.large_payloads import SHORT_BYTES
+from automation.consumer.function_settings import FunctionSettings
 from automation.errors import InvalidEvent
 from automation.events.field_readers import header_attributes
 from automation.events.http_binding import media_type
@@ -28,7 +31,9 @@ class ResultBackend:
         self._sink = sink
         self._system = system
 
-    def build_request(self, headers: dict[str, str], body: bytes, function: FunctionId) -> Message | None:
+    def build_request(
+        self, headers: dict[str, str], body: bytes, function: FunctionId, settings: FunctionSettings
+    ) -> Message | None:
         """See Backend. Parsing a large result would block the event loop."""
         is_json = media_type(headers.get("content-type", "")) == "application/json"
         if headers.get("ce-type") != SUCCESS or len(body) > SHORT_BYTES or not is_json:
@@ -46,7 +51,12 @@ class ResultBackend:
         assert notice.outcome
         if notice.outcome.context_id or notice.meta.dry_run or notice.function != function:
             return None
-        return build_callback(notice.meta, apply_http_response(notice.outcome), function, self._system.now())
+        outcome = apply_http_response(notice.outcome)
+        if outcome.knative_revision:
+            if outcome.knative_revision != settings.knative_revision:
+                return None  # Only the control plane knows the numbers of other revisions.
+            outcome = replace(outcome, revision=settings.revision)
+        return build_callback(notice.meta, outcome, function, self._system.now())
 
     async def send(self, request: Message, function: FunctionId) -> None:
         """See Backend."""

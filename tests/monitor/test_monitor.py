@@ -307,13 +307,14 @@ def test_caller_publishes_and_logs_response(status, code, world, capsys):
     with TinyServer() as function:
         function.handler = lambda _: Response(status, [1], {"ce-type": "answer", "ce-id": str(uuid.uuid4())})
         call = {"CALL": json.dumps(event), "TIMEOUT_SECONDS": "5", "PORT": str(function.port)}
-        variables = world.variables | call
+        variables = world.variables | call | {"REVISION": "3"}
         assert [caller.main(variables), caller.main(variables)] == [code, code]
 
     first, second = world.broker.requests
     log = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
     assert (function.requests[0].body, first.body, first.headers["ce-type"]) == (event, [1], "answer")
     assert first.headers["ce-id"] == second.headers["ce-id"]
+    assert first.headers["ce-revision"] == "3"
     assert [record["status"] for record in log if record["msg"] == "the function answered"] == [
         status,
         status,

@@ -173,6 +173,7 @@ def test_backend_gets_the_result(platform, witness, backend):
     (outcome,) = eventually(lambda: backend.find_callbacks(event_id))
 
     assert (outcome["tenant"], outcome["function"], outcome["result"]) == ("acme", "worker", {"n": 7})
+    assert (outcome["revision"], outcome["event"].keys()) == (1, {"id", "source", "type", "correlationId"})
 
 
 def test_function_chooses_its_attempts_and_retries_all_errors(platform, witness, backend):
@@ -192,6 +193,7 @@ def test_single_attempt_is_neither_retried_nor_replayed(platform, witness, backe
         assert find_invocations(witness, event_id) == [("once", status)]
         (outcome,) = eventually(partial(backend.find_callbacks, event_id))
         assert (outcome["error"]["code"], outcome["willReplay"]) == (code, False)
+        assert (outcome["revision"], "type" in outcome["event"]) == (1, True)
 
     during_restart = send(platform, witness, "once")
     assert eventually(lambda: backend.find_callbacks(during_restart), 120)[0]["succeeded"]

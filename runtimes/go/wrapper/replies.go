@@ -39,10 +39,14 @@ func buildReply(c *invocation, out outcome, memoryUsedMB float64, debug bool) *r
 			status = http.StatusUnprocessableEntity // the event missed its deadline, and so would a retry
 		}
 	}
-	resp := &response{status: status, header: make(http.Header, 16)}
+	resp := &response{status: status, header: make(http.Header, 18)}
 	resp.setAttributes(c, kind)
 	body := make([]byte, 0, 384+len(out.result))
 	body = appendString(append(body, `{"functionName":`...), c.settings.functionName)
+	if revision := c.settings.knativeRevision; revision != "" {
+		// It comes early, because a dead letter keeps only the start of a response.
+		body = appendString(append(body, `,"knativeRevision":`...), revision)
+	}
 	body = appendString(append(body, `,"namespace":`...), c.settings.functionNamespace)
 	body = appendString(append(body, `,"invocationId":`...), c.invocationID)
 	body = appendString(append(body, `,"correlationId":`...), c.correlationID)
@@ -157,6 +161,12 @@ func (r *response) setAttributes(c *invocation, kind string) {
 	r.set("Ce-Correlationid", quote(c.correlationID))
 	r.set("Ce-Causationid", quote(c.event.attribute("id")))
 	r.set("X-Correlation-Id", c.correlationID)
+	if source := c.event.attribute("source"); source != "" {
+		r.set("Ce-Causationsource", quote(source))
+	}
+	if eventType := c.event.attribute("type"); eventType != "" {
+		r.set("Ce-Causationtype", quote(eventType))
+	}
 	if c.trace.traceparent != "" {
 		r.set("Ce-Traceparent", c.trace.traceparent)
 		r.set("X-Trace-Id", c.trace.traceID)

@@ -17,6 +17,7 @@ import (
 type settings struct {
 	functionName, functionNamespace string
 	thirdPartyID, parserID          string
+	knativeRevision                 string
 	handler                         string
 	host                            string
 	port                            int
@@ -55,6 +56,7 @@ func readSettings(getenv func(string) string) (settings, error) {
 		functionNamespace: read.required("FUNCTION_NAMESPACE"),
 		thirdPartyID:      getenv("THIRD_PARTY_ID"),
 		parserID:          getenv("PARSER_ID"),
+		knativeRevision:   getenv("K_REVISION"),
 		handler:           cmp.Or(getenv("HANDLER"), "parser.Handler"),
 		host:              getenv("HOST"), // empty: all IPv4 and IPv6 addresses
 		port:              int(read.integer("PORT", 8080, 0, 65535)),

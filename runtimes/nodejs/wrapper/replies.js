@@ -10,15 +10,17 @@ const PREFIX = 'io.knative.lambda.response.';
 const SCHEMAS = `io.knative.lambda:/schemas/${PREFIX}`; // served by the control plane
 const RESULT_FIELDS = new Set(['statusCode', 'body', 'headers', 'multiValueHeaders', 'cookies', 'isBase64Encoded']);
 
-/** Build an invocation's reply: { status, headers, body }. It includes an error's stack only if `debug` is set. */
-function buildReply(context, outcome, memoryUsedMb, debug, isApplication) {
+/** Build an invocation's reply: { status, headers, body }. It includes an error's stack only at the level `debug`. */
+function buildReply(context, outcome, memoryUsedMb, { logLevel, knativeRevision }, isApplication) {
   const { failure } = outcome;
   const kind = failure ? (failure.status === 504 ? 'timeout' : 'error') : 'success';
   const status = failure ? statusOf(failure, context) : 200;
   const returned = !failure && asResponse(outcome.result);
-  const middle = failure ? `"error":${errorOf(failure, debug)}` : `"result":${returned || `{"statusCode":200,"body":${outcome.result}}`}`;
+  const middle = failure ? `"error":${errorOf(failure, logLevel === 'debug')}` : `"result":${returned || `{"statusCode":200,"body":${outcome.result}}`}`;
+  // It comes early, because a dead letter keeps only the start of a response.
+  const revision = knativeRevision && `,"knativeRevision":${quoted(knativeRevision)}`;
   const body =
-    `{"functionName":${quoted(context.functionName)},"namespace":${quoted(context.functionNamespace)}` +
+    `{"functionName":${quoted(context.functionName)}${revision},"namespace":${quoted(context.functionNamespace)}` +
     `,"invocationId":${quoted(context.invocationId)},"correlationId":${quoted(context.correlationId)}` +
     `${context.contextId ? `,"contextId":${quoted(context.contextId)}` : ''},${middle},"metrics":{"durationMs":${milliseconds(outcome.seconds)},"coldStart":${context.coldStart}` +
     `,"memoryUsedMb":${memoryUsedMb}}}`;
@@ -77,6 +79,8 @@ function headersOf(context, kind, status) {
     'ce-causationid', quote(context.event.id),
     'X-Correlation-ID', context.correlationId,
   ];
+  if (context.event.source) headers.push('ce-causationsource', quote(context.event.source));
+  if (context.event.type) headers.push('ce-causationtype', quote(context.event.type));
   if (context.trace.traceparent) {
     headers.push('ce-traceparent', context.trace.traceparent, 'X-Trace-ID', context.trace.traceId);
   }

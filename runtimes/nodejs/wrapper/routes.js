@@ -205,7 +205,7 @@ class App {
 
   #respond(context, outcome, send) {
     const recorded = logOutcome(context, outcome);
-    const response = buildReply(context, outcome, memoryMb(), this.#settings.logLevel === 'debug', this.handler.isApplication);
+    const response = buildReply(context, outcome, memoryMb(), this.#settings, this.handler.isApplication);
     context.recording?.finish();
     if (recorded) recorded.then(() => send(response));
     else send(response);

@@ -42,6 +42,7 @@ function readSettings(env) {
     functionNamespace: required('FUNCTION_NAMESPACE'),
     thirdPartyId: env.THIRD_PARTY_ID || '',
     parserId: env.PARSER_ID || '',
+    knativeRevision: env.K_REVISION || '',
     handler: (env.HANDLER || 'parser.handler').replace(WEB, ''),
     web: WEB.test(env.HANDLER),
     host: env.HOST || undefined, // without one, Node.js listens on IPv4, and on IPv6 if the kernel supports it

@@ -28,7 +28,13 @@ _UNESCAPED_BYTES = frozenset(range(0x21, 0x7F)) - {0x22, 0x25}
 
 
 def build_reply(
-    context: Context, outcome: Outcome, *, memory_used_mb: float, debug: bool, is_application: bool
+    context: Context,
+    outcome: Outcome,
+    *,
+    memory_used_mb: float,
+    debug: bool,
+    is_application: bool,
+    knative_revision: str,
 ) -> Response:
     """Build an invocation's response. An error's stack is included only if `debug` is set."""
     marks: tuple[str, ...] = ()
@@ -49,8 +55,11 @@ def build_reply(
             marks = (CONTAINS_EVENTS_HEADER,)
         elif returned and not is_application:
             marks = (RETURNED_RESPONSE_HEADER,)
+    # It comes early, because a dead letter keeps only the start of a response.
+    revision_field = f'"knativeRevision":{quoted(knative_revision)},' if knative_revision else ""
     body = (
-        f'{{"functionName":{quoted(context.function_name)},"namespace":{quoted(context.function_namespace)},'
+        f'{{"functionName":{quoted(context.function_name)},{revision_field}'
+        f'"namespace":{quoted(context.function_namespace)},'
         f'"invocationId":{quoted(context.invocation_id)},"correlationId":{quoted(context.correlation_id)},'
         f'{_context_id_field(context)}{outcome_field},"metrics":{{"durationMs":'
         f"{round(outcome.duration_seconds * 1000, 3)},"
@@ -106,6 +115,10 @@ def _headers(context: Context, kind: str, status: int) -> tuple[str, ...]:
         f"ce-causationid: {quote(context.event.id)}",
         f"X-Correlation-ID: {correlation}",
     )
+    if context.event.source:
+        headers += (f"ce-causationsource: {quote(context.event.source)}",)
+    if context.event.type:
+        headers += (f"ce-causationtype: {quote(context.event.type)}",)
     for name in CHAIN_ATTRIBUTES:
         if value := context.event.extensions.get(name):
             headers += (f"ce-{name}: {quote(value)}",)

@@ -235,6 +235,7 @@ class App:
             memory_used_mb=memory_mb(),
             debug=debug,
             is_application=self.handler.is_application,
+            knative_revision=self._settings.knative_revision,
         )
         if context.recording:
             context.recording.finish()

@@ -29,6 +29,8 @@ class Settings(NamedTuple):
     """FUNCTION_NAMESPACE. Required."""
     third_party_id: str = ""
     parser_id: str = ""
+    knative_revision: str = ""
+    """K_REVISION, which Knative sets."""
     handler: str = "parser.handler"
     """HANDLER: `module.function`; see handlers.py for the fallbacks."""
     web: bool = False
@@ -75,6 +77,7 @@ def settings_from(environ: Mapping[str, str]) -> Settings:
         function_namespace=reader.required("FUNCTION_NAMESPACE"),
         third_party_id=environ.get("THIRD_PARTY_ID", ""),
         parser_id=environ.get("PARSER_ID", ""),
+        knative_revision=environ.get("K_REVISION", ""),
         handler=handler.removeprefix(_WEB),
         web=handler.startswith(_WEB),
         host=environ.get("HOST", ""),

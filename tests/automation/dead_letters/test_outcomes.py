@@ -39,6 +39,17 @@ def report(status=500, body=RESPONSE, url=f"http://{PAY.name}.ns.svc", retries=5
     return outcome and header_attributes(outcome.headers) | json.loads(outcome.body)
 
 
+def test_outcome_names_the_source_the_type_and_the_revision_that_has_responded():
+    body = RESPONSE.replace(b'"f",', b'"f","knativeRevision":"f-00002",')
+    final = forbid_retries(HttpResponse(500, {"ce-type": ERROR}, body))
+    original = '{"id": "17", "source": "chain", "type": "block.mined"}'
+
+    for outcome in (report(body=body, invocation=original), report(422, final.body, invocation=original)):
+        assert (outcome["causationsource"], outcome["causationtype"]) == ("chain", "block.mined")
+        assert outcome["knativeRevision"] == "f-00002"
+    assert "knativeRevision" not in report(body=json.dumps({"error": body.decode()}).encode())
+
+
 def test_outcome_names_the_original_event_and_the_error():
     outcome = report()
     assert (outcome["type"], outcome["causationid"], outcome["thirdpartyid"]) == (ERROR, "order 1", "acme")

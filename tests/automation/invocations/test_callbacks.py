@@ -6,6 +6,7 @@ import contextlib
 import hmac
 import json
 from dataclasses import replace
+from datetime import timedelta
 from unittest.mock import AsyncMock
 
 import pytest
@@ -16,6 +17,7 @@ from automation.adapters.http.event_sinks import scheduler_sink
 from automation.adapters.http.http_sinks import SigningSink
 from automation.callbacks.callback_requests import Receiver
 from automation.callbacks.outcome_callbacks import OutcomeCallbacks
+from automation.consumer.function_settings import FunctionSettings
 from automation.errors import CallbackFailed, DependencyUnavailable, InvalidEvent
 from automation.events.field_readers import header_attributes
 from automation.events.model import FunctionId
@@ -23,6 +25,7 @@ from automation.events.outcome_events import InvocationIds, build_response
 from automation.events.parser import parse
 from automation.function_stacks.applied_settings import is_outdated
 from automation.functions.program import function_args, function_program
+from automation.functions.revisions import find_number
 from automation.outbox.cloudevents import callback
 from automation.outbox.sinks import BreakerPolicy, CircuitBreaker, EventRejected, OutcomeSink
 from components.settings.delivery import DeliverySettings
@@ -36,6 +39,7 @@ from tests.rabbitmq.subscribers import Subscriber
 from tests.support.servers import serve_in_thread
 
 ERROR = {"code": "X", "message": "ValueError: no", "retryable": False}
+SETTINGS = FunctionSettings(revision=7, knative_revision="f-00003")
 UNAVAILABLE = DependencyUnavailable("it does not respond")
 
 
@@ -44,11 +48,13 @@ class Receivers:
         self.scheduler, self.backend = Broker(), Broker()
         self.backend.send = lambda message: self.backend.sent.append(json.loads(message.body))
         self.find_sender = AsyncMock(return_value=factories.FUNCTION)
+        self.find_revision = AsyncMock(return_value=SETTINGS.revision)
         policy = BreakerPolicy(failures=2, open_seconds=60)
         self.callbacks = OutcomeCallbacks(
             scheduler=OutcomeSink(self.scheduler, CircuitBreaker(policy)),
             backend=self.backend,
             find_sender=self.find_sender,
+            find_revision=self.find_revision,
         )
 
     async def report(self, end="success", tenant="tp1", is_from_broker=True, only="", **data):
@@ -183,32 +189,85 @@ async def test_result_arrives_without_a_record_of_its_function(receivers):
 
 def respond(function, status=200, **data):
     """Return a function's response, with the names that the consumer adds."""
-    response = build_response(InvocationIds.read(function, {"id": "e"}), status, data, factories.NOW)
+    response = build_response(
+        InvocationIds.read(function, {"id": "e", "source": "a b", "type": "t"}), status, data, factories.NOW
+    )
     return response.headers | {"ce-subject": str(function)}, response.body
 
 
 @cases({"body": {"n": 1.5, "text": "é"}}, {"body": None}, {"statusCode": 500, "body": "no"})
 async def test_consumer_sends_the_same_request_as_the_control_plane(result, receivers):
-    headers, body = respond(function := FunctionId("tp1..pr-7", "parser"), result=result)
+    headers, body = respond(
+        function := FunctionId("tp1..pr-7", "parser"), result=result, knativeRevision="f-00003"
+    )
     notice = parse(header_attributes(headers), json.loads(body), correlation_id="e", traceparent=None)
     receivers.backend.send_async = AsyncMock()
 
     await receivers.callbacks.report(factories.with_meta(notice, is_from_broker=True), notice.outcome)
 
-    request = ResultBackend(receivers.backend).build_request(headers, body, function)
+    request = ResultBackend(receivers.backend).build_request(headers, body, function, SETTINGS)
     receivers.backend.send_async.assert_awaited_once_with(request)
+    sent = json.loads(request.body)
+    assert sent["event"] == {"id": "e", "source": "a b", "type": "t", "correlationId": "e"}
+    assert sent["revision"] == 7
+
+
+def test_consumer_names_no_revision_for_an_image_that_names_none():
+    headers, body = respond(factories.FUNCTION, result={"body": 1})
+
+    request = ResultBackend(Broker()).build_request(headers, body, factories.FUNCTION, SETTINGS)
+
+    assert "revision" not in json.loads(request.body)
+
+
+@cases(None, UNAVAILABLE)
+async def test_result_arrives_without_a_revision_that_cannot_be_found(found, receivers):
+    receivers.find_revision.side_effect = [found]
+
+    await receivers.report(result={"body": 7}, knativeRevision="f-00003")
+
+    (sent,) = receivers.backend.sent
+    assert (sent["result"], "revision" in sent) == (7, False)
+
+
+@cases(
+    recorded=(["f-00001", "f-00002"], "f-00001", 60, 1),
+    same_second=(["f-00001", "f-00002"], "f-00002", 10, 2),
+    first_one_before_its_record=([""], "f-00001", 60, 1),
+    newest_before_its_record=(["f-00001", ""], "f-00002", 60, 2),
+    one_of_two_without_a_record=(["f-00001", "", ""], "f-00002", 60, None),
+    no_longer_retained=(["f-00005", ""], "f-00002", 60, None),
+    unknown=(["f-00001"], "f-00002", 60, None),
+    name_used_again=(["", "f-00001"], "f-00001", 5, None),
+    deleted_function_of_the_same_name=(["f-00001"], "f-00001", -5, None),
+)
+def test_knative_revision_is_numbered_only_if_that_is_certain(names, name, seconds, number):
+    state, start = factories.running(), factories.NOW.replace(microsecond=0)
+    *previous, newest = (
+        replace(
+            state.deployment,
+            number=index + 1,
+            revision=each,
+            deployed_at=start + timedelta(seconds=10 * index + 0.5),
+        )
+        for index, each in enumerate(names)
+    )
+    state = replace(state, deployment=newest, previous=tuple(previous))
+
+    assert find_number(state, name, start + timedelta(seconds=seconds)) == number
 
 
 @cases(
     failure=(500, {"error": ERROR}),
     run_of_the_scheduler=(200, {"contextId": "c-1"}),
+    other_revision=(200, {"knativeRevision": "f-00002"}),
     large_result=(200, {"result": {"body": "x" * 10_000}}),
     other_tenant_in_the_data=(200, {"third_party_id": "other", "parser_id": "parser1"}),
 )
 def test_consumer_leaves_other_outcomes_to_the_control_plane(status, data):
     headers, body = respond(factories.FUNCTION, status, **data)
 
-    assert ResultBackend(Broker()).build_request(headers, body, factories.FUNCTION) is None
+    assert ResultBackend(Broker()).build_request(headers, body, factories.FUNCTION, SETTINGS) is None
 
 
 async def test_backend_gets_no_outcome_from_another_tenant_or_from_the_api(receivers):

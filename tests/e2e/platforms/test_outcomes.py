@@ -178,6 +178,12 @@ def test_run_metrics_status_and_outcome_agree(kind, ending, platform, backend):
     assert (outcome["tenant"], outcome["function"], outcome["willReplay"]) == (kind, ending, will_replay)
     assert (outcome["succeeded"], (outcome["error"] or {}).get("code")) == (not has_failed, code)
     assert outcome["result"] == (None if has_failed else "done")
+    assert (outcome["event"]["source"], outcome["event"]["type"]) == (
+        "test",
+        "io.knative.lambda.invoke.async",
+    )
+    if not will_replay or ending == "crash":  # A Trigger's dispatcher does not keep the last response.
+        assert outcome["revision"] == 1
 
     def read_states():
         runs = platform.api.get("/runs", params={**vars(function), "all": "true"}).json()["runs"]
