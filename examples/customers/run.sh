@@ -21,4 +21,4 @@ export OUTCOME_URL="http://127.0.0.1:$port/outcomes" OUTCOME_KEY="whsec_$key" PY
 
 exec .venv/bin/kn-lambda run \
   --config outcomeCallbackUri="$OUTCOME_URL" --config outcomeCallbackKey="$OUTCOME_KEY" \
-  -- "$@"
+  --config functionSharedSources=chain -- "$@" examples/customers/blocks.json

@@ -90,6 +90,7 @@ GATE_PATHS = (
     "tests/cluster/test_upgrades_on_a_real_api_server.py",
     "tests/components/test_upgrades.py",
     "tests/docs/",
+    "tests/e2e/platforms/test_customer_chain.py",
     "tests/e2e/platforms/test_first_steps.py::test_tutorial_output_matches_commands",
     "tests/e2e/platforms/test_laptop.py",
     "tests/e2e/platforms/test_temporary_platform.py::test_customers_example_is_one_command",

@@ -1,110 +1,84 @@
-// Onboards a customer, runs their parser on a block, recovers a missed result, and deletes the customer.
-import { createHash, randomUUID } from 'node:crypto';
+// Onboards a customer, runs their parsers on a chain, recovers from failures, and deletes the customer.
+import { randomUUID } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { strToU8, zipSync } from 'fflate';
-import createClient from 'openapi-fetch';
-import type { components, paths } from './api.js';
+import { LIVE_TYPE, chain, followHead, formatOwnType, getLag, storeOutcome, type ChainNode, type Header } from './chain.js';
+import { parseJson } from './json.js';
 import { receiveOutcomes } from './outcomes.js';
-import { publishMissing, results, storeOutcome } from './results.js';
-
-type Schemas = components['schemas'];
+import { Platform, type Spec } from './platform.js';
+import { backfill, catchUp, publishMissing } from './recovery.js';
 
 const PARSER = `
-export function handler(event: { transfers: string[] }) {
+export function handler(block: { receipts: { logs: { amount: number | bigint }[] }[] }) {
   console.log('parsing a block');
-  return { total: String(event.transfers.reduce((sum, wei) => sum + BigInt(wei), 0n)) }; // JSON.parse would round a number
+  return block.receipts.flatMap((receipt) => receipt.logs).reduce((sum, log) => sum + BigInt(log.amount), 0n);
 }`;
-const BLOCK_ID = 'block-17';
-const FUNCTION = '/functions/{third_party_id}/{parser_id}';
+const ARCHIVE = zipSync({ 'handler.ts': strToU8(PARSER) });
+const SPEC: Spec = { retries: { errors: 'all' } };
 
 const { KN_LAMBDA_SERVER, KN_LAMBDA_TOKEN, OUTCOME_URL = '', OUTCOME_KEY = '' } = process.env;
-const api = createClient<paths>({ baseUrl: KN_LAMBDA_SERVER, headers: { Authorization: `Bearer ${KN_LAMBDA_TOKEN}` } });
+const platform = new Platform(KN_LAMBDA_SERVER, KN_LAMBDA_TOKEN);
 const tenant = `customer-${randomUUID().slice(0, 8)}`;
-const path = { third_party_id: tenant, parser_id: 'parser' };
+const [parser, balances] = [`${tenant}/parser`, `${tenant}/balances`];
 
-function unwrap<Data>({ data, error }: { data?: Data; error?: unknown }): Data {
-  if (data === undefined) throw new Error(JSON.stringify(error), { cause: error });
-  return data;
-}
+// Blocks 15 to 18, and a fork from 18 to 20. In your backend, both methods of `node` call the JSON-RPC API.
+const blocks = parseJson<Header[]>(readFileSync(process.argv[2], 'utf8'));
+const findBlock = async (key: string | number) => blocks.findLast((block) => block.hash === key || Number(block.number) === key)!;
+const node: ChainNode = { getHeader: findBlock, getBlock: findBlock };
 
 async function poll<Value>(read: () => Promise<Value | undefined>): Promise<Value> {
-  for (const deadline = Date.now() + 300_000; Date.now() < deadline; await sleep(200)) {
+  for (const deadline = Date.now() + 120_000; Date.now() < deadline; await sleep(100)) {
     const value = await read();
     if (value) return value;
   }
   throw new Error('timed out');
 }
 
-/** Send an event until the platform accepts or rejects it, with the same ID in every attempt. */
-async function sendEvent(event: Pick<Schemas['CloudEvent'], 'id' | 'type' | 'thirdpartyid' | 'data' | 'allownosubscribers'>) {
-  const body: Schemas['CloudEvent'] = { specversion: '1.0', source: 'backend', ...event };
-  // With the default content type, the whole body would be the event's data.
-  const headers = { 'Content-Type': 'application/cloudevents+json' };
-  while (true) {
-    const reply = await api.POST('/events', { body, headers }).catch(() => undefined);
-    if (reply && reply.response.status < 500 && reply.response.status !== 429) return unwrap(reply);
-    await sleep(1000 * (Number(reply?.response.headers.get('Retry-After')) || 5));
+async function printResults(name: string, ...numbers: number[]) {
+  for (const number of numbers) {
+    const outcome = await poll(async () => chain.get(number)?.results.get(name));
+    console.log(`  block ${number}: ${outcome.result} from revision ${outcome.revision}`);
   }
 }
 
-async function publishBlock(thirdpartyid: string) {
-  const data = { transfers: ['1000000000000000000', '1'] };
-  const reply = await sendEvent({ id: BLOCK_ID, type: 'block.mined', thirdpartyid, data, allownosubscribers: true });
-  return reply.takers ?? [];
+async function runParser() {
+  console.log('deployed revision', await platform.deploy(parser, ARCHIVE, { ...SPEC, on: [LIVE_TYPE, formatOwnType(parser)] }));
+  for (const head of blocks.slice(2, 4)) await followHead(platform, node, head);
+  await printResults(parser, 17, 18);
+
+  console.log('after a reorganization:');
+  await followHead(platform, node, await node.getHeader(19));
+  await printResults(parser, 18, 19);
+
+  chain.get(19)?.results.delete(parser); // As if no callback had arrived.
+  console.log('lag:', getLag(parser, 17));
+  console.log('missing results:', (await publishMissing(platform, node, 19, new Set([balances]))).length);
+  await printResults(parser, 19);
+
+  console.log('backfill:');
+  await backfill(platform, node, parser, [15, 16]);
+  await printResults(parser, 15, 16);
 }
 
-async function deploy(archive: Uint8Array) {
-  const upload = await api.PUT(`${FUNCTION}/code/{sha256}`, {
-    params: { path: { ...path, sha256: createHash('sha256').update(archive).digest('hex') } },
-    headers: { 'Content-Type': 'application/octet-stream' },
-    body: '', // The generator types binary bodies as strings, so the serializer supplies the bytes.
-    bodySerializer: () => archive,
-  });
-  const { bucket, key } = unwrap(upload);
-  const data: Schemas['DeploymentData'] = {
-    metadata: { namespace: tenant, name: path.parser_id },
-    spec: { source: { type: 's3', s3: { bucket, key } }, on: ['block.mined'], retries: { errors: 'all' } },
-  };
-  const query = { deployment: randomUUID(), wait: 30 };
-  await sendEvent({ id: query.deployment, type: 'io.knative.lambda.command.function.deploy', thirdpartyid: tenant, data });
-  return poll(async () => {
-    const { deployment, revision } = unwrap(await api.GET(FUNCTION, { params: { path, query } }));
-    if (deployment?.state === 'ready') return revision;
-    if (deployment?.state !== 'in_progress') throw new Error(`show this to the customer: ${deployment?.message}`);
-  });
+async function runOrderedParser() {
+  console.log('an ordered parser catches up:');
+  await catchUp(platform, node, balances, 18, (on) => platform.deploy(balances, ARCHIVE, { ...SPEC, on }));
+  await followHead(platform, node, await node.getHeader(20));
+  await printResults(balances, 18, 19, 20);
+  console.log('lag:', getLag(balances, 18));
 }
 
-async function readLog() {
-  return unwrap(await api.GET(`${FUNCTION}/logs`, { params: { path }, headers: { Accept: 'text/plain' }, parseAs: 'text' }));
-}
-
-let callbacks = 0;
-unwrap(await api.PUT('/tenants/{tenant}', { params: { path: { tenant } }, body: { quotas: { functions: 5 } } }));
-const receiver = receiveOutcomes(new URL(OUTCOME_URL), OUTCOME_KEY, (outcome) => {
-  if (outcome.tenant !== tenant) return; // All customers' outcomes arrive here.
-  storeOutcome(outcome);
-  callbacks++;
-});
+await platform.setTenant(tenant, 5);
+const receiver = receiveOutcomes(new URL(OUTCOME_URL), OUTCOME_KEY, storeOutcome);
 try {
-  console.log('deployed revision', await deploy(zipSync({ 'handler.ts': strToU8(PARSER) })));
-
-  const reply = unwrap(await api.POST(FUNCTION, { params: { path }, body: { transfers: ['1', '2'] } }));
-  console.log('test:', reply.error?.message ?? reply.result?.body);
-
-  await publishBlock(tenant); // A publication that is repeated after a lost response runs the parser twice.
-  const subscribers = await publishBlock(tenant);
-  await poll(async () => callbacks >= 2);
-  console.log('results after two callbacks:', results.size);
-
-  results.clear(); // As if no callback had arrived.
-  console.log('missing results:', (await publishMissing(BLOCK_ID, subscribers, publishBlock)).length);
-  await poll(async () => results.size);
-  console.log('missing results:', (await publishMissing(BLOCK_ID, subscribers, publishBlock)).length);
-
-  for (const outcome of results.values()) console.log('outcome:', outcome.succeeded ? outcome.result : outcome.error);
-  console.log('log:', await poll(async () => (await readLog()).match(/parsing a block/)?.[0]));
+  await runParser();
+  await runOrderedParser();
+  const reply = await platform.invoke(parser, await node.getBlock(20));
+  console.log(`test: ${reply.error?.message ?? reply.result?.body}`);
+  console.log('log:', await poll(async () => (await platform.readLog(parser)).match(/parsing a block/)?.[0]));
 } finally {
   receiver.close();
-  unwrap(await api.DELETE('/tenants/{tenant}', { params: { path: { tenant } } }));
+  await platform.deleteTenant(tenant);
   console.log('deleting the customer');
 }

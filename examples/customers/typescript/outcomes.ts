@@ -3,6 +3,7 @@ import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { Webhook } from 'standardwebhooks';
 import type { components } from './api.js';
+import { parseJson } from './json.js';
 
 export type Outcome = components['schemas']['Outcome'];
 
@@ -19,7 +20,7 @@ export function receiveOutcomes(url: URL, key: string, onOutcome: (outcome: Outc
       response.writeHead(401).end();
       return;
     }
-    onOutcome(JSON.parse(body));
+    onOutcome(parseJson<Outcome>(body));
     response.writeHead(204).end();
   }).listen(Number(url.port), url.hostname);
 }

@@ -3,6 +3,7 @@
 import asyncio
 import base64
 import subprocess
+from functools import partial
 from importlib.metadata import version
 
 import pytest
@@ -13,16 +14,23 @@ from local.api_tokens import tokens_file
 from tests.docs.pages import ROOT, blocks
 from tests.e2e.conftest import Terminal
 from tests.e2e.platforms.test_tenant_isolation import platform
-from tests.examples.test_customers_example import BLOCK, load_example
+from tests.examples.customers import EXAMPLE, generate_branch, load_example
 from tests.kn_lambda.cli_helpers import containing, isolate_home
 from tests.kn_lambda.installation import UV, Installed, build_wheel
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.long
 
-EXAMPLE = ROOT / "examples" / "customers"
 KEY = "whsec_" + base64.b64encode(b"k" * 32).decode()
-PARSERS = [("acme/parser", "production"), ("acme/parser", "test"), ("globex/parser", "production")]
+PARSERS = {"acme/parser", "acme/other", "globex/parser"}
+NODE = f"""
+import json, pathlib, sys
+sys.path.append({str(EXAMPLE)!r})
+from node import RecordedNode
+blocks = json.loads(pathlib.Path({str(EXAMPLE / "blocks.json")!r}).read_text())
+node, new_heads = RecordedNode(blocks), blocks[2:]
+"""
+"""What the guide expects the reader to have."""
 
 
 @pytest.mark.downloads
@@ -35,6 +43,7 @@ async def test_example_and_guide_work_with_one_token(tmp_path, monkeypatch, caps
     isolate_home(monkeypatch, tmp_path, tmp_path)
     (transcript,) = blocks((EXAMPLE / "README.md").read_text(), "console")
     guide = "\n".join(blocks((ROOT / "docs/guides/customer-code.md").read_text(), "python"))
+    guide = guide.replace('"ordered": True, ', "")
 
     async def run(*arguments):
         done = await asyncio.to_thread(
@@ -57,46 +66,50 @@ async def test_example_and_guide_work_with_one_token(tmp_path, monkeypatch, caps
                 "OUTCOME_KEY": KEY,
             }
 
-            assert (await run(EXAMPLE / "backend.py")).splitlines() == transcript.splitlines()[1:]
-            assert await run("-c", guide) == containing("handler.py…1 functions will report an outcome")
+            output = await run(EXAMPLE / "backend.py", EXAMPLE / "blocks.json")
+            assert output.splitlines() == transcript.splitlines()[1:]
+            assert await run("-c", NODE + guide) == containing("handler.py…lag: ")
 
 
 def check_recovery(client, example, received):
-    """Lose results of several tenants and a stage, and recover those that can still arrive."""
-    for name, stage in PARSERS:
-        client.deploy(name, "def handler(event): return 1", spec={"on": ["block.mined"]}, stage=stage)
-    expected = example.publish_block(client, BLOCK) | example.publish_block(client, BLOCK, "acme", "test")
-    eventually(lambda: set(example.results), until=lambda keys: keys == expected)
-    assert {(f"{tenant}/{name}", stage) for tenant, stage, name, _ in expected} == set(PARSERS)
+    """Lose results of several tenants, and recover those that can still arrive."""
+    (block,) = generate_branch(17, 1)
+    node = example.RecordedNode([block])
+    for name in PARSERS:
+        types = ["block.mined", example.format_own_type(name)]
+        client.deploy(name, "def handler(event): return 1", spec={"on": types})
+    example.follow_head(client, node, block)
+    results, publish_missing = (
+        example.chain[17].results,
+        partial(example.publish_missing, client, node, 17, set()),
+    )
+    eventually(lambda: results.keys() == PARSERS)
 
-    for stage in ("production", "test"):
-        lost = ("acme", stage, "parser", "block-17")
-        del example.results[lost]
-        assert example.publish_missing(client, BLOCK, expected) == {lost}
-        eventually(lambda: set(example.results), until=lambda keys: keys == expected)
-    assert example.publish_missing(client, BLOCK, expected) == set()
+    del results["acme/parser"]
+    assert publish_missing() == {"acme/parser"}
+    eventually(lambda: results.keys() == PARSERS)
+    assert publish_missing() == set()
 
-    lost = ("globex", "production", "parser", "block-17")
-    del example.results[lost]
+    del results["globex/parser"]
     client.set_tenant("globex", suspended=True)
-    assert example.publish_missing(client, BLOCK, expected) == {lost}
+    assert publish_missing() == {"globex/parser"}
     client.delete_tenant("globex")
-    example.results.clear()
     client.delete("acme/parser")
-    client.delete("acme/parser", stage="test")
-    eventually(lambda: example.publish_missing(client, BLOCK, expected), until=lambda keys: not keys)
+    del results["acme/parser"]
+    eventually(lambda: not publish_missing())
     assert [outcome["tenant"] for outcome in received].count("globex") == 1
+    assert [outcome["function"] for outcome in received].count("other") == 1
 
 
 async def test_missed_results_are_recovered_until_their_function_is_deleted(tmp_path, monkeypatch):
     isolate_home(monkeypatch, tmp_path, tmp_path)
-    example, received = load_example("results"), []
+    example, received = load_example(), []
 
     def on_outcome(outcome):
         received.append(outcome)
         example.store_outcome(outcome)
 
-    with load_example("outcomes").receive_outcomes("http://127.0.0.1:0", KEY, on_outcome) as receiver:
+    with example.receive_outcomes("http://127.0.0.1:0", KEY, on_outcome) as receiver:
         url = f"http://127.0.0.1:{receiver.server_port}"
         keys = {"outcomeCallbackUri": url, "outcomeCallbackKey": KEY, "functionSharedSources": "chain"}
         try:
