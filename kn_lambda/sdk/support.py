@@ -158,7 +158,7 @@ class SupportMethods:
         path, count = function_path(qualify_name(name, stage), "backlog"), 0
         while True:
             report = self._transport.request("DELETE", path).json()
-            count += report["purged"]
+            count += int(report["purged"])
             if report["complete"]:
                 return count
             if not report["purged"]:

@@ -70,6 +70,7 @@ async def test_crash_is_named_in_the_outcome_and_the_run(cause, status, reason):
     (entry,) = cluster.record.call_args.args
     assert outcome.error.startswith(f"the function exited during this invocation: {reason}")
     assert (entry.message, entry.run_id) == (outcome.error, run_id(factories.FUNCTION, EVENT["source"], "e"))
+    assert outcome.knative_revision == cluster.pods[0]["metadata"]["labels"]["serving.knative.dev/revision"]
 
 
 async def test_earlier_exit_is_not_blamed():

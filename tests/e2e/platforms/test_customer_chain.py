@@ -66,7 +66,7 @@ async def test_backends_store_the_exact_results_of_the_canonical_blocks(typescri
             ):
                 output = await asyncio.to_thread(subprocess.check_output, command, env=variables, text=True)
 
-                assert re.findall(r"block (\d+): (\S+) from revision [12]\n", output) == expected
+                assert re.findall(r"block (\d+): (\S+) from revision 1\n", output) == expected
                 assert re.findall(r"lag: (.*)", output) == ["1", "0"]
 
     assert f"test: {sum_amounts(fork[2])}\n" in output

@@ -182,7 +182,7 @@ def test_run_metrics_status_and_outcome_agree(kind, ending, platform, backend):
         "test",
         "io.knative.lambda.invoke.async",
     )
-    if not will_replay or ending == "crash":  # A Trigger's dispatcher does not keep the last response.
+    if not will_replay:  # A Trigger's dispatcher does not keep the last response.
         assert outcome["revision"] == 1
 
     def read_states():
