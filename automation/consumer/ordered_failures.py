@@ -49,7 +49,11 @@ class Head:
         error, is_gap = describe_error(response.status, response.body), response.body == EXPIRED.body
         is_reported = self.blocker and self.blocker.is_gap == is_gap
         self.blocker = Blocker.of(ids.event_id, ids.source, str(error["message"]), is_gap=is_gap)
-        return None if is_reported else build_blocking_outcome(ids, error, now, is_final=is_gap)
+        return (
+            None
+            if is_reported
+            else build_blocking_outcome(ids, response.status, response.body, now, is_final=is_gap)
+        )
 
 
 def name_gap(function: FunctionId, attributes: Mapping[str, str], reason: str) -> Blocker:

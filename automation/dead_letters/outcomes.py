@@ -102,10 +102,11 @@ def describe_error(status: int, response: bytes) -> dict[str, object]:
 
 
 def build_blocking_outcome(
-    ids: InvocationIds, error: Mapping[str, object], now: datetime.datetime, *, is_final: bool
+    ids: InvocationIds, status: int, response: bytes, now: datetime.datetime, *, is_final: bool
 ) -> ResponseEvent:
     """Return the outcome of the event at which an ordered function has stopped."""
-    return build_failure(ids, error, now, will_replay=not is_final, **vars(ids.function))
+    fields = read_revision_field(response[:_ERROR_BYTES].decode(errors="replace")) | vars(ids.function)
+    return build_failure(ids, describe_error(status, response), now, will_replay=not is_final, **fields)
 
 
 def _select_code(status: str, cause: str) -> str:

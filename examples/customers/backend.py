@@ -80,7 +80,7 @@ def run_parser():
 
 def run_ordered_parser():
     def subscribe(types):
-        client.deploy(balances, PARSER, spec={**SPEC, "on": types})
+        client.deploy(balances, PARSER, spec={**SPEC, "ordered": True, "on": types})
 
     print("an ordered parser catches up:")
     client.set_secrets(balances, {"API_KEY": "the customer's key"})

@@ -142,6 +142,9 @@ async def test_failure_blocks_only_its_function_until_a_fix_or_a_purge(stream):
     await chain.wait_for_outcome("acme", "d")
     failures = [(each["event"]["id"], each["willReplay"]) for each in stream.list_failures("acme")]
     assert failures == [("b", True), ("d", True)]
+    assert {(each["revision"], each["event"]["source"]) for each in stream.list_failures("acme")} == {
+        (1, SOURCE)
+    }
 
     assert (await stream.purge("acme"))["purged"] == 2
     await stream.send("f")

@@ -63,7 +63,7 @@ async function runParser() {
 
 async function runOrderedParser() {
   console.log('an ordered parser catches up:');
-  await catchUp(platform, node, balances, 18, (on) => platform.deploy(balances, ARCHIVE, { ...SPEC, on }));
+  await catchUp(platform, node, balances, 18, (on) => platform.deploy(balances, ARCHIVE, { ...SPEC, ordered: true, on }));
   await followHead(platform, node, await node.getHeader(20));
   await printResults(balances, 18, 19, 20);
   console.log('lag:', getLag(balances, 18));

@@ -43,7 +43,6 @@ async def test_example_and_guide_work_with_one_token(tmp_path, monkeypatch, caps
     isolate_home(monkeypatch, tmp_path, tmp_path)
     (transcript,) = blocks((EXAMPLE / "README.md").read_text(), "console")
     guide = "\n".join(blocks((ROOT / "docs/guides/customer-code.md").read_text(), "python"))
-    guide = guide.replace('"ordered": True, ', "")
 
     async def run(*arguments):
         done = await asyncio.to_thread(
