@@ -20,7 +20,11 @@ from tests.rabbitmq.test_consumer_overload import flood, limit  # noqa: F401 - f
 from tests.support.waiting import eventually
 
 INTERNAL = internal_queue(ARGS.events_queue)
-QUEUES = (backlog_queue(ARGS.events_queue, "lambda-acme-slow"), f"{ARGS.namespace}.lambda-acme-slow.1f")
+QUEUES = (
+    backlog_queue(ARGS.events_queue, "lambda-acme-slow"),
+    backlog_queue(ARGS.events_queue, "ordered:lambda-acme-slow"),
+    f"{ARGS.namespace}.lambda-acme-slow.1f",
+)
 
 
 @pytest.fixture
