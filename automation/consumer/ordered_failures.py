@@ -10,6 +10,7 @@ from automation.consumer.http_client import HttpResponse
 from automation.consumer.stored_deliveries import EXPIRED
 from automation.dead_letters.causes import is_retryable_status
 from automation.dead_letters.outcomes import build_blocking_outcome, describe_error
+from automation.events.amqp_message import AmqpMessage
 from automation.events.model import FunctionId, ResponseEvent
 from automation.events.outcome_events import FAILURE_TYPES, InvocationIds
 from automation.functions.backlog import Blocker
@@ -37,9 +38,17 @@ class Head:
         return bool(self.blocker and self.blocker.is_gap)
 
     def record_failure(
-        self, ids: InvocationIds, response: HttpResponse, retries: int, now: datetime.datetime
+        self,
+        ids: InvocationIds,
+        response: HttpResponse,
+        retries: int,
+        now: datetime.datetime,
+        event: AmqpMessage | None = None,
     ) -> ResponseEvent | None:
-        """Return the outcome to publish if an ordinary function's event would now become a dead letter."""
+        """Return the outcome to publish if an ordinary function's event would now become a dead letter.
+
+        `event` is needed if its stored data can expire.
+        """
         self.failures += 1
         self._first_failed_at = self._first_failed_at or now
         is_recent = (now - self._first_failed_at).total_seconds() < _TEMPORARY_SECONDS
@@ -52,7 +61,9 @@ class Head:
         return (
             None
             if is_reported
-            else build_blocking_outcome(ids, response.status, response.body, now, is_final=is_gap)
+            else build_blocking_outcome(
+                ids, response.status, response.body, now, final_event=event if is_gap else None
+            )
         )
 
 

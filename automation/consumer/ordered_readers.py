@@ -206,13 +206,13 @@ class _Reader:
         failure = await deliveries.deliver(message, target, target.subscriber.name, is_ordered=True)
         if failure is None:
             return 0
-        if failure is NOT_ATTEMPTED:
+        if failure is NOT_ATTEMPTED or self._ended.is_set():  # It was purged, or a successor reports it.
             return config.backoff_seconds(_NOT_ATTEMPTED_STEP)
         cost = messages.parsing_cost(message)
         attributes = await deliveries.outbox.parse(cost, messages.event_attributes, message)
         ids = InvocationIds.read(target.subscriber.function or self._function, attributes)
         reported = head.blocker
-        if outcome := head.record_failure(ids, failure, config.retries, system.now()):
+        if outcome := head.record_failure(ids, failure, config.retries, system.now(), message):
             head.blocker, blocker = reported, head.blocker  # No successor may take it for reported yet.
             await deliveries.attempts.publish_reply(outcome.headers, outcome.body)
             head.blocker = blocker
@@ -232,12 +232,10 @@ class _Reader:
         """Hand an event to the ordinary delivery, because its function is no longer ordered."""
         if read_gap(message):
             return
-        if not target.settings.has_record:
+        if target.settings.has_record:
+            await self._deliveries.release(self._deliveries.copy(message, target))
+        else:
             self._replica.metrics.count_dropped()
-            return
-        outbox, copy = self._deliveries.outbox, messages.mark_released(self._deliveries.copy(message, target))
-        if not await outbox.enqueue(copy, self._replica.queues.internal):
-            raise ConnectionError("the internal queue rejected an event")
 
     async def _wait_for_turn(self, seconds: float, head: Head) -> bool:
         """Return True once the held event should be received again, or False at the end."""

@@ -102,11 +102,20 @@ def describe_error(status: int, response: bytes) -> dict[str, object]:
 
 
 def build_blocking_outcome(
-    ids: InvocationIds, status: int, response: bytes, now: datetime.datetime, *, is_final: bool
+    ids: InvocationIds,
+    status: int,
+    response: bytes,
+    now: datetime.datetime,
+    *,
+    final_event: AmqpMessage | None,
 ) -> ResponseEvent:
-    """Return the outcome of the event at which an ordered function has stopped."""
+    """Return the outcome of the event at which an ordered function has stopped.
+
+    `final_event` is that event if no attempt follows. A scheduler takes the first result for the final one.
+    """
     fields = read_revision_field(response[:_ERROR_BYTES].decode(errors="replace")) | vars(ids.function)
-    return build_failure(ids, describe_error(status, response), now, will_replay=not is_final, **fields)
+    fields |= _read_context(final_event) if final_event else {}
+    return build_failure(ids, describe_error(status, response), now, will_replay=not final_event, **fields)
 
 
 def _select_code(status: str, cause: str) -> str:

@@ -406,7 +406,10 @@ class CustomEventRouter:
         }
         has_other_targets = len(blocked) < len(functions) or HOLDS_EVENTS in event.attributes
         for function, problem in blocked.items():
-            if not (problem.is_cut_off and has_other_targets and self._dead_letters):
+            may_skip = problem.is_cut_off and not (
+                self._keeps_order and self._subscribers.find_ordered(function)
+            )
+            if not (may_skip and has_other_targets and self._dead_letters):
                 self._triggers.require_ready(function)
         for function, problem in blocked.items():
             try:

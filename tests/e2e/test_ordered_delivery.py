@@ -39,7 +39,7 @@ def send(parser, operator, session):
 
 async def test_failure_blocks_until_a_fix_and_a_pause_keeps_the_order(ordered, parser, send, kn, client):
     ordered.fail({"a": ["temporary"], "c": ["status"] * ALWAYS})
-    for name, size_bytes in zip("abcd", (1_500_000, 0, 50_000, 0), strict=True):
+    for name, size_bytes in zip("abcd", (900_000, 0, 50_000, 0), strict=True):
         await send(name, size_bytes)
 
     described = await kn.wait_for_output("is blocked by the event", f"describe {parser.id}")

@@ -159,9 +159,9 @@ async def test_blocked_function_names_its_event_and_the_way_forward(
         blocker,
         status,
     )
-    world.write_tokens(TOKEN_LINES["reader"])
+    world.write_tokens("rights=read")
     for path in (PATH, "/functions"):
-        text = (await Client(world.app, bearer(TOKEN_LINES["reader"])).get(path)).text
+        text = (await client_of(world).get(path)).text
         assert ("block 17" in text, "0xabc" in text) == (True, False)
 
 

@@ -68,7 +68,7 @@ class KubernetesSubscriptions(NamespaceClient):
                 while change := changes.get():
                     if isinstance(change, Exception):
                         raise change
-                    yield FunctionId.from_labels(change[2]), self._read_change(*change)
+                    yield _identify(change[2]), self._read_change(*change)
         finally:
             has_ended.set()
 
@@ -82,8 +82,13 @@ class KubernetesSubscriptions(NamespaceClient):
         return _parse_subscription(source)[1] if source else Subscription()
 
 
+def _identify(item: Mapping[str, Any]) -> FunctionId:
+    """Return the function of a Service or a ConfigMap, with its name, which names its ordered queue."""
+    return FunctionId.from_labels(item).with_name(item["metadata"]["name"].removesuffix(config_name("")))
+
+
 def _parse_subscription(service: Mapping[str, Any]) -> tuple[FunctionId, Subscription]:
     annotations = service["metadata"].get("annotations") or {}
-    return FunctionId.from_labels(service), Subscription(
+    return _identify(service), Subscription(
         annotations.get(ON, ""), annotations.get(ANSWERS, ""), ORDERED in annotations
     )

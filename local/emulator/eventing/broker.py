@@ -125,12 +125,13 @@ class TriggerQueue:
             _log.error("delivery failed unexpectedly; will retry", exc_info=error)
         if error and not head:
             loop.call_later(REQUEUE_SECONDS, self.put, *entry[:2])
-        elif head and head is self._head and not task.cancelled():
+        elif head and not task.cancelled():
+            is_current = head is self._head  # Otherwise the route is no longer ordered.
             if error or not task.result():
                 self._waiting.appendleft(entry)
                 delay = REQUEUE_SECONDS if error else compute_delay(RETRY_SECONDS, max(1, head.failures))
-                self._backoff = loop.call_later(delay, self._end_backoff)
-            else:
+                self._backoff = loop.call_later(delay, self._end_backoff) if is_current else None
+            elif is_current:
                 self._head = None
         self._dispatch()
 

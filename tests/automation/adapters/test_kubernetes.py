@@ -23,7 +23,7 @@ from automation.invocations.subscribers import Subscription
 from automation.periodic.task_leases import Position
 from automation.secrets import secret_values
 from components.manifests import job_run
-from components.manifests.function import ANSWERS, MIN_SCALE, ON, PENDING, ROLLOUT
+from components.manifests.function import ANSWERS, MIN_SCALE, ON, ORDERED, PENDING, ROLLOUT
 from components.manifests.metadata import function_labels, platform_labels
 from components.settings.delivery import DeliverySettings
 from kn_common.kubernetes_client.kubeconfig import Source, connect
@@ -265,6 +265,15 @@ def test_stopped_function_stays_subscribed_and_a_deleted_one_does_not(cluster):
         cluster.client.delete(f"{cluster.path('Service')}/{name}", {})
         assert next(changes) == (FunctionId("acme", name), Subscription(expected))
     assert subscriptions.list_all()[0] == {FunctionId("acme", "stopped"): Subscription(on)}
+
+
+def test_stopped_ordered_function_keeps_its_fallback_name(cluster):
+    name = FunctionId("acme", "sum").renamed().name
+    cluster.put("ConfigMap", f"{name}-config", labels_for("sum") | {ON: "events"}, {ORDERED: "true"})
+
+    ((function, subscription),) = cluster.adapter(KubernetesSubscriptions).list_all()[0].items()
+
+    assert (function.name, subscription) == (name, Subscription(is_ordered=True))
 
 
 @cases(deleted=(False, ""), resumed=(True, '[{"type": "order.created"}]'))

@@ -9,13 +9,16 @@ from types import SimpleNamespace
 import pytest
 from pamqp import commands
 
-from automation.consumer.backlogs import Subscriber, decode_backlogs
+from automation.consumer.backlog_ledger import OrderedReport
+from automation.consumer.backlogs import Backlog, Subscriber, decode_backlogs, encode_directory
 from automation.consumer.leader import Leader
 from automation.consumer.messages import notice_message
 from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
+from automation.events.model import FunctionId
+from automation.functions.backlog import Blocker
 from components.manifests.rabbitmq_cluster import SIZES
-from components.manifests.rabbitmq_topology import TENANT_OUTCOMES
+from components.manifests.rabbitmq_topology import ORDERED_EVENTS, TENANT_OUTCOMES
 from tests.automation.consumer.outcome_stream import CONFIG, Clock
 
 REQUEST_SECONDS = 0.001
@@ -132,4 +135,28 @@ def test_deletes_the_queues_once_they_are_empty():
         await asyncio.sleep(1.1 * timeout + 20)
         assert rabbit.lengths.keys() == rabbit.directories[-1] == {busy}
 
+    rabbit.run(test)
+
+
+def test_blocked_ordered_functions_leave_half_of_the_room():
+    rabbit, blocker = RabbitMq(), Blocker(event_id="17", source="chain", error="no", is_gap=False)
+    config = rabbit.replica.config
+    subscribers = [Subscriber(f"{ORDERED_EVENTS}{n}", FunctionId(f"t{n}", "parser")) for n in range(40)]
+
+    async def test():
+        rabbit.leader.read_directory(1, encode_directory(Backlog(subscriber=each) for each in subscribers))
+        for _ in range(100):
+            backlogs = rabbit.replica.backlogs.by_name
+            added = {name: (1, 10_000_000) for name, each in backlogs.items() if not each.is_overflowing}
+            for queue in map(rabbit.replica.queues.backlog, added):
+                rabbit.lengths[queue] = rabbit.lengths.get(queue, 0) + 1
+            rabbit.leader.read_report(OrderedReport(added, dict.fromkeys(backlogs, (0.0, blocker))))
+            await asyncio.sleep(2)
+
+        backlogs = rabbit.replica.backlogs.by_name.values()
+        assert all(each.is_overflowing for each in backlogs)
+        share = sum(each.size_bytes for each in backlogs) / (config.backlog_queues * config.backlog_bytes)
+        assert 0.4 < share < 0.6
+
+    rabbit.acknowledge = lambda tag: None
     rabbit.run(test)

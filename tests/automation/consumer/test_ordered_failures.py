@@ -8,6 +8,7 @@ import pytest
 from automation.consumer.backlog_ledger import OrderedLedger, OrderedReport
 from automation.consumer.backlogs import Backlog, Subscriber, decode_backlogs, encode_backlogs
 from automation.consumer.http_client import HttpResponse
+from automation.consumer.messages import notice_message
 from automation.consumer.ordered_failures import Head, reveal_failure
 from automation.consumer.stored_deliveries import EXPIRED
 from automation.events.model import FunctionId
@@ -20,6 +21,7 @@ IDS = InvocationIds.read(FUNCTION, {"id": "17", "source": "chain"})
 NOW = datetime.datetime(2026, 1, 31, tzinfo=datetime.UTC)
 TEMPORARY, CRASH = HttpResponse(503, {}, b""), HttpResponse(502, {}, b"")
 PERMANENT = HttpResponse(422, {}, b'{"error": {"code": "RUNTIME_ERROR", "message": "no"}}')
+EVENT = notice_message(b'{"contextId": "c"}')
 BLOCKER = Blocker(event_id="17", source="chain", error="no", is_gap=False)
 
 
@@ -33,10 +35,13 @@ BLOCKER = Blocker(event_id="17", source="chain", error="no", is_gap=False)
 def test_failure_is_reported_once(responses, seconds, will_replay_by_attempt):
     head, times = Head(0), (NOW + datetime.timedelta(seconds=seconds * number) for number in range(9))
 
-    outcomes = [head.record_failure(IDS, response, 5, next(times)) for response in responses]
+    outcomes = [head.record_failure(IDS, response, 5, next(times), EVENT) for response in responses]
 
     reported = {number: json.loads(each.body)["willReplay"] for number, each in enumerate(outcomes) if each}
     assert (reported, head.is_gap) == (will_replay_by_attempt, EXPIRED in responses)
+    assert [b"contextId" in each.body for each in outcomes if each] == [
+        not each for each in reported.values()
+    ]
 
 
 @cases(
@@ -86,3 +91,15 @@ def test_queue_of_a_function_that_keeps_up_is_rarely_measured(ledger):
 
     ledger.hold((103.0, None), 105)
     assert ledger.is_due(105)
+
+
+def test_idle_queue_is_unused_only_while_its_function_is_not_ordered(ledger):
+    assert (ledger.may_be_unneeded(200), ledger.may_be_unneeded(9000)) == (False, True)
+    assert ledger.count_unused_seconds(9000) == 0
+
+    for now in (9000, 9002):
+        ledger.record_need(now, is_needed=False)
+    assert ledger.count_unused_seconds(9500) == 500
+
+    ledger.add_batch(1, 500, 9500)
+    assert ledger.count_unused_seconds(9999) == 0
