@@ -161,10 +161,10 @@ func (r *response) setAttributes(c *invocation, kind string) {
 	r.set("Ce-Correlationid", quote(c.correlationID))
 	r.set("Ce-Causationid", quote(c.event.attribute("id")))
 	r.set("X-Correlation-Id", c.correlationID)
-	if source := c.event.attribute("source"); source != "" {
+	if source := c.event.attribute("source"); source != "" && source != directSource {
 		r.set("Ce-Causationsource", quote(source))
 	}
-	if eventType := c.event.attribute("type"); eventType != "" {
+	if eventType := c.event.attribute("type"); eventType != "" && !c.event.isDirect() {
 		r.set("Ce-Causationtype", quote(eventType))
 	}
 	if c.trace.traceparent != "" {

@@ -2,7 +2,7 @@
 // Converts outcomes to HTTP replies. Each reply is a response CloudEvent in binary mode. No I/O.
 
 const { randomUUID } = require('node:crypto');
-const { DIRECT_TYPE } = require('./events');
+const { DIRECT_SOURCE, DIRECT_TYPE } = require('./events');
 const { parse, stringifyAsSent } = require('./exact_json');
 const { quoted } = require('./logs');
 
@@ -79,8 +79,9 @@ function headersOf(context, kind, status) {
     'ce-causationid', quote(context.event.id),
     'X-Correlation-ID', context.correlationId,
   ];
-  if (context.event.source) headers.push('ce-causationsource', quote(context.event.source));
-  if (context.event.type) headers.push('ce-causationtype', quote(context.event.type));
+  const { source, type } = context.event.source === DIRECT_SOURCE ? {} : context.event; // a plain request has neither
+  if (source) headers.push('ce-causationsource', quote(source));
+  if (type) headers.push('ce-causationtype', quote(type));
   if (context.trace.traceparent) {
     headers.push('ce-traceparent', context.trace.traceparent, 'X-Trace-ID', context.trace.traceId);
   }

@@ -9,7 +9,7 @@ from typing import Any
 
 from .call_failures import Failure, Outcome
 from .context import Context
-from .events import CHAIN_ATTRIBUTES, DIRECT_TYPE, new_id
+from .events import CHAIN_ATTRIBUTES, DIRECT_SOURCE, DIRECT_TYPE, new_id
 from .http11 import Response
 
 RESPONSE_PREFIX = "io.knative.lambda.response."
@@ -115,10 +115,11 @@ def _headers(context: Context, kind: str, status: int) -> tuple[str, ...]:
         f"ce-causationid: {quote(context.event.id)}",
         f"X-Correlation-ID: {correlation}",
     )
-    if context.event.source:
-        headers += (f"ce-causationsource: {quote(context.event.source)}",)
-    if context.event.type:
-        headers += (f"ce-causationtype: {quote(context.event.type)}",)
+    if context.event.source != DIRECT_SOURCE:  # A plain request has neither.
+        if context.event.source:
+            headers += (f"ce-causationsource: {quote(context.event.source)}",)
+        if context.event.type:
+            headers += (f"ce-causationtype: {quote(context.event.type)}",)
     for name in CHAIN_ATTRIBUTES:
         if value := context.event.extensions.get(name):
             headers += (f"ce-{name}: {quote(value)}",)
