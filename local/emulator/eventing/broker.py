@@ -42,7 +42,7 @@ class TriggerQueue:
         self._running: dict[asyncio.Task[bool], int] = {}
         self._head: Head | None = None
         self._backoff: asyncio.TimerHandle | None = None
-        self._route: Route | None = None
+        self.route: Route | None = None
         self._parallelism = 1
         self._closed = False
 
@@ -53,7 +53,7 @@ class TriggerQueue:
 
     def configure(self, route: Route | None, parallelism: int) -> None:
         """Set the route and the maximum number of parallel deliveries. Without a route, messages wait."""
-        self._route, self._parallelism = route, 1 if route and route.is_ordered else parallelism
+        self.route, self._parallelism = route, 1 if route and route.is_ordered else parallelism
         self._dispatch()
 
     async def close(self, *, grace_seconds: float) -> None:
@@ -102,17 +102,17 @@ class TriggerQueue:
         while (
             self._waiting
             and len(self._running) < self._parallelism
-            and self._route
+            and self.route
             and not (self._closed or self._backoff)
         ):
             number, message, queued_at = entry = self._waiting.popleft()
             previous, self._head = (
                 self._head,
-                (self._head or Head(queued_at)) if self._route.is_ordered else None,
+                (self._head or Head(queued_at)) if self.route.is_ordered else None,
             )
             # A gap has had its dead letter, also if the route is no longer ordered.
             head = self._head or (previous if previous and previous.is_gap else None)
-            task = asyncio.create_task(self._deliver(number, message, self._route, head))
+            task = asyncio.create_task(self._deliver(number, message, self.route, head))
             self._running[task] = number
             task.add_done_callback(partial(self._end_delivery, entry, self._head))
 
@@ -230,7 +230,8 @@ class BrokerQueues:
     ) -> bool:
         is_finished, reply = True, None
         if head is None:
-            reply = await self._delivery.deliver(message, route)
+            queue = self._queues[name]
+            reply = await self._delivery.deliver(message, route, lambda: queue.route)
         elif route.is_ordered:
             is_finished, reply = await self._delivery.attempt_in_order(message, route, head)
         if reply:

@@ -53,15 +53,22 @@ class Delivery:
         self._sender = sender
         self._store_dead_letter = store_dead_letter
 
-    async def deliver(self, message: Message, route: Route) -> Message | None:
-        """Deliver a message, or send it to the dead letter sink. Return the subscriber's reply, if any."""
+    async def deliver(
+        self, message: Message, route: Route, find_route: Callable[[], Route | None] = lambda: None
+    ) -> Message | None:
+        """Deliver a message, or send it to the dead letter sink. Return the subscriber's reply, if any.
+
+        Retries go to the current subscriber from `find_route`, as after the restart of a real dispatcher.
+        """
         reason = message.headers.get(MISSED_HEADER)
         message = replace(message, headers={k: v for k, v in message.headers.items() if k != MISSED_HEADER})
         if reason and route.function:
             status, body = describe_missed(reason)
             response, reply_event = Response(status, {}, body), None
         else:
-            response, reply_event = await self._attempt(message, route.subscriber, route.policy)
+            response, reply_event = await self._attempt(
+                message, lambda: (find_route() or route).subscriber, route.policy
+            )
         if not response.is_success:
             dead_letter = await self._dead_letter(message, response, route)
             reply_event = reply_event or self._build_outcome(dead_letter)
@@ -102,11 +109,13 @@ class Delivery:
         await self._dead_letter(reply, hop_limit_error, route)
         return None
 
-    async def _attempt(self, message: Message, url: str, policy: Policy) -> tuple[Response, Message | None]:
+    async def _attempt(
+        self, message: Message, find_url: Callable[[], str], policy: Policy
+    ) -> tuple[Response, Message | None]:
         """Send the message, with retries. Return the last response and its reply."""
         attempt = 0
         while True:
-            response, reply = _parse_reply(await self._sender.send(url, message, policy.timeout))
+            response, reply = _parse_reply(await self._sender.send(find_url(), message, policy.timeout))
             if response.is_success or not response.is_retryable or attempt >= policy.retry:
                 return response, reply
             await asyncio.sleep(policy.wait(attempt, response.retry_after(now())))
@@ -130,7 +139,7 @@ class Delivery:
             replace(message, attributes={**message.attributes, **error_extensions}),
             route.dead_letter_sink,
         )
-        if sink is None or not (await self._attempt(dead_letter, sink, route.policy))[0].is_success:
+        if sink is None or not (await self._attempt(dead_letter, lambda: sink, route.policy))[0].is_success:
             self._store_dead_letter(dead_letter)
         return dead_letter
 

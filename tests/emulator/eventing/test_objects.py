@@ -82,6 +82,19 @@ async def test_trigger_change_and_deletion_take_effect(world):
     await eventually_async(lambda: not list(Journal(world.journal).pending()))
 
 
+async def test_retry_goes_to_the_current_subscriber(world):
+    old, new = await world.subscriber([503] * 1000), await world.subscriber()
+    await world.trigger(
+        {"uri": old.url}, delivery={"retry": 1000, "backoffPolicy": "linear", "backoffDelay": "PT0.01S"}
+    )
+    await world.post()
+    await eventually_async(lambda: old.received)
+
+    world.change(TRIGGER, "t", subscriber={"uri": new.url})
+
+    assert await new.ids() == ["e1"]
+
+
 async def test_restart_redelivers_only_pending_events(world):
     await world.trigger(FUNCTION, "waits", says="Ready: False")
     done, slow = await world.subscribe("done"), await world.subscribe("slow", parallelism=1)
