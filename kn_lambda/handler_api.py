@@ -54,11 +54,11 @@ class Context:
         """Return the seconds until the invocation times out."""
         raise NotImplementedError
 
-    def emit(self, event_type: str, data: Any = None, /, **attributes: Any) -> str:
+    def emit(self, event_type: str, data: Any = ..., /, **attributes: Any) -> str:
         """Publish an event, and return its ID once it is stored. Raises EmitError."""
         raise NotImplementedError
 
-    async def emit_async(self, event_type: str, data: Any = None, /, **attributes: Any) -> str:
+    async def emit_async(self, event_type: str, data: Any = ..., /, **attributes: Any) -> str:
         """Like `emit`, but does not block the event loop."""
         return self.emit(event_type, data, **attributes)
 
@@ -67,7 +67,7 @@ publishers: list[Callable[..., str]] = []
 """The `emit` methods of the active test contexts. The last one receives the events."""
 
 
-def emit(event_type: str, data: Any = None, /, **attributes: Any) -> str:
+def emit(event_type: str, data: Any = ..., /, **attributes: Any) -> str:
     """Publish an event, and return its ID once it is stored. Raises EmitError."""
     if not publishers:
         raise EmitError(
@@ -77,6 +77,6 @@ def emit(event_type: str, data: Any = None, /, **attributes: Any) -> str:
     return publishers[-1](event_type, data, **attributes)
 
 
-async def emit_async(event_type: str, data: Any = None, /, **attributes: Any) -> str:
+async def emit_async(event_type: str, data: Any = ..., /, **attributes: Any) -> str:
     """Like `emit`, but does not block the event loop."""
     return emit(event_type, data, **attributes)

@@ -47,7 +47,7 @@ class FakeContext(Context):
         """See Context."""
         return self._remaining_seconds
 
-    def emit(self, event_type: str, data: Any = None, /, **attributes: Any) -> str:
+    def emit(self, event_type: str, data: Any = ..., /, **attributes: Any) -> str:
         """Add an event to `emitted`, and return its ID. Raises EmitError if the event is invalid."""
         try:
             event_id, body = _publishing.encode_event(event_type, data, attributes, {})
@@ -56,7 +56,7 @@ class FakeContext(Context):
             raise EmitError(str(error)) from None
         except _event_rules.RuleViolation as error:
             raise EmitError(f"cannot publish {event_type}: {error}") from None
-        self.emitted.append({"type": event_type, "data": data, **attributes})
+        self.emitted.append({"type": event_type, "data": None if data is ... else data, **attributes})
         return str(event_id)
 
     def __enter__(self) -> Self:

@@ -69,7 +69,8 @@ def build_message(
         data["cache_hits"] = cache_hits
     if scan:
         data["scan"] = scan
-    return Message(headers, json.dumps(data, separators=(",", ":")).encode())
+    text = json.dumps(data, ensure_ascii=False, separators=(",", ":"))  # Escapes would triple a result.
+    return Message(headers, text.encode(errors="backslashreplace"))
 
 
 def _data(build: Build, verdict: Verdict) -> dict[str, Any]:

@@ -21,7 +21,7 @@ def checkpoint_response(execution: Execution, changed: Sequence[Operation]) -> d
 def invocation_payload(execution: Execution) -> str:
     """Return the handler's input as a JSON string."""
     if not execution.is_durable:
-        return execution.operations[execution.id].input or "null"
+        return execution.operations[execution.id].input or "{}"
     assert execution.call is not None
     operations, next_marker = operations_page(execution, 0, unit=MILLISECONDS)
     payload = {

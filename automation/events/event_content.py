@@ -15,7 +15,7 @@ from urllib.parse import quote
 from automation.errors import InvalidEvent
 from automation.events import event_rules
 from automation.events.http_binding import UNQUOTED, is_json, media_type, with_utf8
-from automation.events.json_text import JsonText
+from automation.events.json_text import NULL, JsonText
 from automation.events.size_limits import MAX_DATA_BYTES, MAX_EMBEDDED_DATA_BYTES, MAX_EVENT_BYTES
 
 JSON: Final = "application/json"
@@ -52,10 +52,12 @@ class Content(NamedTuple):
 
 def read_embedded(members: Mapping[str, bytes], content_type: str) -> Content:
     """Return the data among the members of a structured event. Raises ValueError."""
-    names = [name for name in (_DATA_BASE64, DATA) if members.get(name, b"null") != b"null"]
+    names = [name for name in (_DATA_BASE64, DATA) if members.get(name, NULL) != NULL]
     if len(names) > 1:
         raise ValueError("data and data_base64 are mutually exclusive")
-    return Content(content_type, members[names[0]], names[0]) if names else Content(content_type, b"", DATA)
+    if names:
+        return Content(content_type, members[names[0]], names[0])
+    return Content(content_type, NULL if DATA in members and is_json(content_type) else b"", DATA)
 
 
 def choose_mode(content: Content, attributes: Mapping[str, Any], *, may_escape: bool = True) -> Content:

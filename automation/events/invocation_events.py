@@ -18,7 +18,7 @@ from automation.events.field_readers import (
     format_value,
     parse_time,
 )
-from automation.events.json_text import JsonText, to_json_text
+from automation.events.json_text import NULL, JsonText, to_json_text
 from automation.events.model import (
     EventMeta,
     FunctionId,
@@ -44,6 +44,9 @@ def _invocation(*, waits: bool) -> Callable[[ParseContext], Invocation]:
         payload = reading.data["payload"] if wrapped else reading.data
         fields = reading.fields if wrapped else Fields({}, reading.fields.problems)
         metadata, deadline = _metadata(fields)
+        # A schedule without a payload sends null.
+        if wrapped and payload is None and reading.meta.type != PING and "schedule" not in metadata:
+            payload = NULL
         is_bytes = fields.flag("is_base64_encoded")
         if is_bytes:
             _check_base64(fields, payload)

@@ -10,18 +10,14 @@ class JsonText(bytes):
 
 
 EMPTY_LIST: Final = JsonText(b"[]")
-_ENCODER: Final = json.JSONEncoder(separators=(",", ":"))
+NULL: Final = JsonText(b"null")
+_ENCODER: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
 """With options, `json.dumps` creates one for each call."""
 
 
 def to_json_text(value: Any) -> JsonText:
-    """Return a value as compact text."""
-    return JsonText(_ENCODER.encode(value).encode())
-
-
-def to_unescaped_json_text(value: Any) -> JsonText:
-    """Like `to_json_text`, but keep non-ASCII characters, whose escapes would triple a large payload."""
-    text = json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+    """Return a value as compact text. It keeps non-ASCII characters, whose escapes would triple its size."""
+    text = _ENCODER.encode(value)
     return JsonText(text.encode("utf-8", "backslashreplace"))  # An unpaired surrogate gets its JSON escape.
 
 

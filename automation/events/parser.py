@@ -30,7 +30,7 @@ from automation.events.field_readers import (
 from automation.events.function_ids import from_ids, from_name
 from automation.events.function_spec import jobs
 from automation.events.invocation_events import INVOCATION_RULES, parse_time_field
-from automation.events.json_text import JsonText, to_unescaped_json_text
+from automation.events.json_text import JsonText, to_json_text
 from automation.events.model import (
     Batch,
     CustomEvent,
@@ -125,7 +125,7 @@ def parse_custom_event(
     if type(data) is bytes:
         content = Content(content_type, data)
     else:
-        text = data if data is None or isinstance(data, JsonText) else to_unescaped_json_text(data)
+        text = data if data is None or isinstance(data, JsonText) else to_json_text(data)
         content = Content(content_type, text or b"", DATA)
     return CustomEvent(meta=meta, attributes=json_attributes, content=content)
 

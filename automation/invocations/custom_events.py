@@ -37,7 +37,7 @@ from automation.events.field_readers import format_value
 from automation.events.function_ids import TENANT_ATTRIBUTE, tenant_of
 from automation.events.http_binding import HOLDS_EVENTS
 from automation.events.http_event import HttpEvent, parse_http_event
-from automation.events.json_text import encode, to_unescaped_json_text
+from automation.events.json_text import encode, to_json_text
 from automation.events.model import CustomEvent, FunctionDeploy, FunctionId, Invocation, ResponseEvent
 from automation.events.outbox_events import derive_event_id
 from automation.events.parser import ACCEPTED_TYPES, is_custom_type
@@ -483,6 +483,6 @@ def _complete_event(event: Any, index: int, response: Mapping[str, str], trace: 
     inherited = {name: response.get(name) for name in (TENANT_ATTRIBUTE, *CHAIN_ATTRIBUTES, "causationid")}
     completed = {"specversion": "1.0", **defaults, **explicit, **inherited, **trace.attributes()}
     event_rules.check_deliverable(event_rules.check_attributes(completed.items()))
-    if "data" in explicit:
-        completed["data"] = to_unescaped_json_text(explicit["data"])
+    if "data" in (explicit if "data_base64" in explicit else event):
+        completed["data"] = to_json_text(event["data"])
     return structured(completed)

@@ -15,7 +15,7 @@ from dataclasses import replace
 from typing import Final
 
 from automation.events.event_content import DATA, JSON, Content, choose_mode
-from automation.events.json_text import encode
+from automation.events.json_text import NULL, encode
 from automation.events.model import Invocation
 from automation.events.types import PING, TYPE_PREFIX
 from automation.invocations.start_events import start_event_id
@@ -73,6 +73,7 @@ def direct_request(invocation: Invocation, deadline: datetime.datetime | None) -
         "correlationId": invocation.correlation_id,
         "payload": invocation.payload,
         "metadata": metadata,
+        **({"isNull": True} if invocation.payload == NULL else {}),  # Otherwise null means no data.
     }
     attributes = _attributes(
         invocation,
@@ -82,6 +83,11 @@ def direct_request(invocation: Invocation, deadline: datetime.datetime | None) -
         subject=str(invocation.function),
     )
     return encode_event(attributes, _content(invocation, encode(data)))
+
+
+def has_null_payload(body: bytes) -> bool:
+    """Return whether the body of a `direct_request` has null as its payload, rather than none."""
+    return body.endswith(b',"isNull":true}}')
 
 
 def handler_event_type(invocation: Invocation) -> str:

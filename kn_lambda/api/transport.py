@@ -247,7 +247,8 @@ class Transport:
 
     def _headers(self, headers: Mapping[str, str]) -> dict[str, str]:
         token = {"Authorization": f"Bearer {self._token}"} if self._token else {}
-        return {**self._endpoint.request_headers, **headers, **token}
+        # Without a User-Agent, the control plane reads null as no data.
+        return {"User-Agent": SOURCE, **self._endpoint.request_headers, **headers, **token}
 
     def _unreachable_error(self, error: Exception) -> CommandError:
         reason = error or type(error).__name__
@@ -265,7 +266,7 @@ class _StreamUnavailable(Exception):
 def build_event(
     kind: str, data: Any, *, id: str = "", subject: str = "", **extensions: object
 ) -> dict[str, Any]:
-    """Return a structured event with the current time."""
+    """Return a structured event with the current time. If `data` is `...`, it has none."""
     return {
         "specversion": "1.0",
         "id": id or str(uuid.uuid4()),
@@ -275,7 +276,7 @@ def build_event(
         "time": datetime.now(UTC).isoformat(),
         "datacontenttype": "application/json",
         **{name: value for name, value in extensions.items() if value},
-        "data": data,
+        **({} if data is ... else {"data": data}),
     }
 
 

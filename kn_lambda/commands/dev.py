@@ -97,7 +97,7 @@ def _list_tenants(folders: Iterable[Path], args: Namespace) -> set[str]:
 def _run_function(folder: Path, ports: Ports, args: Namespace, output: Output) -> None:
     name = _function_name(folder)
     local_settings = _assign_local_command({name: folder}, args)
-    event = read_data(args.event) if args.event else None
+    event = read_data(args.event or "")
     port = ports.take(_DEFAULT_PORT if args.port is None else args.port, is_required=args.port is not None)
     debugger = _create_debuggers([name], args, ports).get(name)
     server = DevServer(

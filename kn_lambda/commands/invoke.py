@@ -118,11 +118,11 @@ def _run_schedule(args: Namespace, output: Output) -> int:
 
 def _start_job(args: Namespace, data: Any, output: Output) -> int:
     """Start a run as a Job, and print how to follow it."""
-    if isinstance(data, bytes):
+    if data is None or isinstance(data, bytes):
         raise CommandError(
-            "the data of a Job must be JSON or text",
+            "the data of a Job must be JSON or text, and cannot be null",
             Exit.USAGE_ERROR,
-            "to send binary data, use `invoke` without --job",
+            "to send null or binary data, use `invoke` without --job",
         )
     resources = {name: value for name in ("cpu", "memory") if (value := vars(args)[name])}
     job = {
@@ -132,7 +132,7 @@ def _start_job(args: Namespace, data: Any, output: Output) -> int:
     }
     with connect_service(args) as service:
         name = service.qualify_name(args.name)
-        job_data = {**ids_of(name), "payload": {} if data is None else data, "job": job}
+        job_data = {**ids_of(name), "payload": {} if data is ... else data, "job": job}
         cloud_event = build_event(
             "network.notifi.lambda.job.start", job_data, id=args.id, subject=name, dryrun=args.plan
         )
@@ -208,7 +208,7 @@ def _find_event_targets(cloud_event: Mapping[str, Any], *, is_custom: bool) -> l
     """Return the tenant ID that an event names. A platform event may name it in its data."""
     if is_custom:
         return [cloud_event.get("thirdpartyid", "")]
-    match cloud_event["data"]:
+    match cloud_event.get("data"):
         case {"third_party_id": str(tenant_id)} | {"metadata": {"namespace": str(tenant_id)}}:
             return [tenant_id]
     return [cloud_event["subject"]] if "subject" in cloud_event else []

@@ -255,7 +255,7 @@ def callback(args: Namespace, output: Output) -> None:
             Exit.USAGE_ERROR,
             " ".join(words),
         )
-    body = {"error": args.fail} if args.fail else {"result": read_data(data)}
+    body = {"error": args.fail} if args.fail else {"result": read_data(data or "null")}
     with connect_service(args) as service:
         if args.plan:
             dry_runs.preview_callback(service, args.run, step, output, fails=bool(args.fail))

@@ -107,7 +107,8 @@ def build_invocation(data: Any) -> dict[str, Any]:
         "source": "kn-lambda",
         "type": f"{INVOKE_PREFIX}sync",
         "data": {
-            "payload": base64.b64encode(data).decode() if is_bytes else data,
+            "payload": base64.b64encode(data).decode() if is_bytes else None if data is ... else data,
+            **({"isNull": True} if data is None else {}),
             "isBase64Encoded": is_bytes,
         },
     }

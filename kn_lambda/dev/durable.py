@@ -155,6 +155,7 @@ class LocalRuns:
         data = json.loads(payload)
         if event["type"].startswith(INVOKE_PREFIX):
             data = {"payload": data, "invocationId": invocation, "metadata": execution.origin["metadata"]}
+            data |= {"isNull": True} if data["payload"] is None else {}
         target.is_ready.wait()
         try:
             reply = target.post({**event, "datacontenttype": "application/json", "data": data})

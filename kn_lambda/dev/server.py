@@ -91,7 +91,7 @@ class _Handler(BaseHTTPRequestHandler):
             case ["events"]:
                 self._accept(self._parse_event(body))
             case ["functions", _, name]:
-                self._invoke(name, build_invocation(self._parse(body or b"null", _JSON)))
+                self._invoke(name, build_invocation(self._parse(body, _JSON) if body else ...))
             case ["terminal"]:
                 line = self.server.terminal.ask(self._parse(body, _JSON)["output"], self._has_client_left)
                 self._respond(200, {"line": line})

@@ -213,12 +213,12 @@ class Client(SupportMethods):
             raise NotFound(f"function {name} was deleted", status=404, code="not_found")
         return to_plain(function)
 
-    def invoke(self, name: str, payload: Any = None, *, stage: str = PRODUCTION) -> Any:
+    def invoke(self, name: str, payload: Any = ..., *, stage: str = PRODUCTION) -> Any:
         """Invoke a function with a JSON value or bytes, and return the handler's return value."""
         return _read_result(self._send_invocation(name, payload, stage))
 
     def test_invoke(
-        self, name: str, payload: Any = None, *, stage: str = PRODUCTION, timeout: float = _RECORD_SECONDS
+        self, name: str, payload: Any = ..., *, stage: str = PRODUCTION, timeout: float = _RECORD_SECONDS
     ) -> Invocation:
         """Invoke a function, and wait for its log and its run. A failure of the function is returned too."""
         response, result, error = self._send_invocation(name, payload, stage), None, None
@@ -259,7 +259,7 @@ class Client(SupportMethods):
     def publish(
         self,
         type: str,
-        data: Any = None,
+        data: Any = ...,
         *,
         tenant: str | None,
         stage: str = PRODUCTION,

@@ -43,6 +43,8 @@ def encode_json(value: Any) -> bytes:
 
 def encode_payload(payload: Any) -> tuple[str, bytes]:
     """Return the content type and the body of an event or an invocation. Raises InvalidRequest."""
+    if payload is ...:
+        return "application/json", b""
     if isinstance(payload, JsonText):
         return "application/json", payload.encode()
     if isinstance(payload, bytes | bytearray):

@@ -22,11 +22,11 @@ _CODE_FENCE: Final = re.compile(r"\s*```\w*\n(.*?)\n```\s*", re.DOTALL)
 def read_data(text: str, *, is_text: bool = False, is_bytes: bool = False) -> Any:
     """Return an argument's value: inline JSON, or the content of @FILE or - (standard input).
 
-    The content is JSON, text or bytes. `is_text` forces a string and `is_bytes` forces bytes. Raises
-    CommandError.
+    The content is JSON, text or bytes. `is_text` forces a string and `is_bytes` forces bytes. An empty
+    argument is `...`, which means no data. Raises CommandError.
     """
     if not text:
-        return None
+        return ...
     if is_text and is_bytes:
         raise CommandError("specify either --text or --bytes, not both", Exit.USAGE_ERROR)
     source, content = _read_source(text)
@@ -74,8 +74,8 @@ def _read_source(text: str) -> tuple[str, bytes]:
         raise CommandError(f"cannot read {text[1:]}: {error.strerror}", Exit.USAGE_ERROR) from error
 
 
-def build_payload(data: Any) -> dict[str, Any]:
+def build_payload(data: Any) -> Any:
     """Return the data of an invocation event. Bytes are encoded as base64."""
     if isinstance(data, bytes):
         return {"payload": base64.b64encode(data).decode(), "isBase64Encoded": True}
-    return {"payload": data}
+    return data if data is ... else {"payload": data}

@@ -108,7 +108,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         fields = await console.form(request)
         event = event_from_form({"type": f"{TYPE_PREFIX}invoke.sync", "subject": fields.get("function", "")})
         try:
-            event["data"] = encode({"payload": await _read_json(fields, "payload", "null")})
+            event["data"] = encode({"payload": await _read_json(fields, "payload", "{}")})
             started_at = time.perf_counter()
             response = await send_event(console, request, event)
         except PlatformError as error:

@@ -31,7 +31,8 @@ from automation.events.event_rules import RuleViolation, check_content_type
 from automation.events.field_readers import header_attributes, header_text, validation_error
 from automation.events.function_ids import TENANT_ATTRIBUTE
 from automation.events.http_binding import BATCH, REQUIRED, STRUCTURED, media_type
-from automation.events.model import Event, EventMeta, Reply
+from automation.events.json_text import NULL
+from automation.events.model import CustomEvent, Event, EventMeta, Invocation, Reply
 from automation.events.parser import is_custom_type, parse, parse_custom_event
 from components.manifests.function import START_EVENT
 from service.http import strict_json
@@ -242,6 +243,7 @@ def _check_content_type(headers: Mapping[str, str], problems: list[str]) -> str:
 
 def _pop_payload(document: dict[str, Any]) -> Any:
     """Remove the data from a structured event and return it. Only a custom event's need not be JSON."""
+    has_data = "data" in document
     data, encoded = document.pop("data", None), document.pop("data_base64", None)
     event_type, datacontenttype = document.get("type"), document.get("datacontenttype") or "application/json"
     is_json = isinstance(datacontenttype, str) and _is_json(datacontenttype)
@@ -250,7 +252,7 @@ def _pop_payload(document: dict[str, Any]) -> Any:
     if not (is_json or (is_custom_type(event_type) and _is_opaque(datacontenttype))):
         raise InvalidJson("datacontenttype is not JSON; allowed: application/json")
     if encoded is None:
-        return data
+        return parse_data(event_type, NULL) if has_data and data is None and is_json else data
     if data is not None:
         raise InvalidJson("data and data_base64 are mutually exclusive; send only one of them")
     try:
@@ -348,6 +350,14 @@ def read_stored(message: bytes, extensions: Mapping[str, Any], context: RequestC
     return replace(incoming, is_from_operator=stored.get("operator", False))
 
 
+def _drop_null(event: Event) -> Event:
+    if isinstance(event, Invocation) and event.payload == NULL:
+        return replace(event, payload=None)
+    if isinstance(event, CustomEvent) and event.content.data == NULL and not event.content.is_binary_mode:
+        return replace(event, content=event.content._replace(data=b""))
+    return event
+
+
 def parse_received(received: Received, context: RequestContext) -> IncomingEvent:
     """Parse a decoded event into a typed event, without modifying the request's context."""
     event_context = replace(context, log={})
@@ -356,6 +366,7 @@ def parse_received(received: Received, context: RequestContext) -> IncomingEvent
     parser = parse_custom_event if is_custom_type(received.attributes["type"]) else parse
     try:
         event = parser(received.attributes, received.data, **event_context.ids)
+        event = event if context.is_null_data or context.is_from_broker else _drop_null(event)
         tenant_id = str(received.attributes.get(TENANT_ATTRIBUTE, ""))
         return IncomingEvent(
             attributes, received.mode, event, is_from_operator=not context.tenant, tenant_id=tenant_id

@@ -32,7 +32,7 @@ def parse_data(event_type: object, text: bytes) -> Any:
     """Return an event's JSON data. That of a custom event remains JsonText. Raises InvalidJson."""
     if _keeps_text(event_type):
         strict_json.check_syntax(text := text.removeprefix(BOM_UTF8))
-        return _read_valid_data(event_type, JsonText(text))
+        return parse_invocation_data(JsonText(text)) if event_type in INVOCATION_RULES else JsonText(text)
     try:
         return strict_json.loads(text)
     except UnsupportedJson as error:

@@ -45,6 +45,8 @@ class RequestContext:
     """Whether a function sent the request to invoke another function."""
     is_from_broker: bool = False
     """Whether the Broker delivered the request's event."""
+    is_null_data: bool = True
+    """Whether null is data. A CLI or client up to 0.7.0, which has no User-Agent, sends it for no data."""
     callback_receiver: str = ""
     is_verified_result: bool = False
     """See EventMeta."""
@@ -125,4 +127,5 @@ def create_request_context(
         traceparent=parent,
         tracestate=state,
         generated=provided is None,
+        is_null_data="user-agent" in headers,
     )

@@ -31,6 +31,7 @@ from automation.events.string_formats import Syntax
 from automation.events.types import NOTIFI_TYPE_PREFIX, TYPE_PREFIX
 from automation.functions.failure_groups import is_inherited, predates_function
 from automation.invocations.custom_events import UNREACHABLE_STATUS
+from automation.invocations.messages import has_null_payload
 from automation.invocations.responses import as_entry, response_json
 from automation.periodic.periodic_tasks import RUNS
 from automation.runs.record import CALL, DURABLE, FAILED, RESENT, SUCCEEDED, Entry, Run, milliseconds
@@ -128,6 +129,7 @@ async def _invoke(
     service: RunDependencies, run: Run, entry: Entry, message: bytes, context: RequestContext
 ) -> dict[str, Any]:
     """Repeat a synchronous invocation. If this replica dies meanwhile, the retry counts as running."""
+    context.is_null_data = has_null_payload(message)
     incoming = await large_payloads.run(len(message), read, STRUCTURED_HEADERS, message, context)
     if not await service.runs.claim_retry(run, entry):
         raise StateConflict(ALREADY_RETRIED)

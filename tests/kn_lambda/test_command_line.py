@@ -167,6 +167,7 @@ def test_derives_function_name_from_folder(folder, name, here):
 @cases(
     ("""'"Ada"'""", b"", "Ada", False),
     ("""--text '{"a": 1}'""", b"", '{"a": 1}', False),
+    ("null", b"", None, False),
     ("-", b"12\n", 12, False),
     ("-", b"two\nlines\n\n", "two\nlines\n", False),
     ("-", b'{"name": "//Ada" /* hers */}', {"name": "//Ada"}, False),

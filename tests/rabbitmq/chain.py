@@ -41,10 +41,13 @@ class Chain:
     async def deploy(self, tenant, code=PARSER, **spec):
         deploy = partial(self.environment.background_client.deploy, spec=SPEC | spec)
         await asyncio.to_thread(deploy, f"{tenant}/parser", code)
-        dry_run = {"ce-dryrun": "true", "ce-allownosubscribers": "true"}
+        await self.wait_for_subscriber(f"{tenant}/parser", BLOCK_TYPE)
+
+    async def wait_for_subscriber(self, function, event_type):
+        dry_run = {"ce-type": event_type, "ce-dryrun": "true", "ce-allownosubscribers": "true"}
         await eventually_async(
             partial(self.post, "dry run", b"{}", dry_run),
-            until=lambda reply: f"{tenant}/parser" in reply["takers"],
+            until=lambda reply: function in reply["takers"],
         )
 
     async def publish(self, size_bytes=300_000, tenant=None):

@@ -119,7 +119,7 @@ def test_forwards_events_as_async_invocations(function):
     assert (paid.function, paid.correlation_id) == (FunctionId("acme", "p1"), "c-1")
     assert (json.loads(paid.payload), paid.meta.traceparent) == ({"order": "grün"}, TRACEPARENT)
     assert paid.metadata == {"event": {"type": "order.paid", "subject": "17"}}
-    assert (empty.payload, image.payload, image.is_bytes) == (None, b'"AP8="', True)
+    assert (empty.payload, image.payload, image.is_bytes) == (b"null", b'"AP8="', True)
 
 
 def test_run_invocation_has_sdk_context(function):

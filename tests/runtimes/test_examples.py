@@ -24,7 +24,7 @@ def test_example_returns_expected_response(run, name):
     function = run(folder := ROOT / "examples" / name)
     event, expected = (json.loads((folder / file).read_text()) for file in ("event.json", "expected.json"))
     assert find_mismatches(expected, function.send(event).data) == []
-    for nothing in (None, b"null", "\ufeff".encode()) if name.startswith("hello") else ():
+    for nothing in (None, "\ufeff".encode()) if name.startswith("hello") else ():
         reply = function.request("POST", "/", nothing, EVENT | JSON)
         assert reply.result == {"greeting": "Hello, world!", "received": {}}
 

@@ -114,7 +114,7 @@ def test_streams_end_on_disconnect_or_error(web):
     ("data", "status", "part", "wanted"),
     [
         ([1, 2], 200, "result", {"statusCode": 200, "body": ["POST", "/", "", "[1, 2]", "t.parser.start"]}),
-        (None, 200, "result", {"statusCode": 200, "body": ["POST", "/", "", "{}", "t.parser.start"]}),
+        (None, 200, "result", {"statusCode": 200, "body": ["POST", "/", "", "null", "t.parser.start"]}),
         (201, 200, "result", {"statusCode": 201, "body": "so"}),
         (405, 422, "error", {"code": "RUNTIME_ERROR", "retryable": False}),
         (503, 500, "error", {"code": "TRANSIENT_ERROR", "retryable": True}),
@@ -125,6 +125,59 @@ def test_event_status_decides_retry(web, data, status, part, wanted):
     section = reply.data[part]
     assert part == "result" or section.pop("message").endswith(f"as POST /, which returned {data}: so")
     assert (reply.status, section) == (status, wanted)
+
+
+def test_only_missing_data_becomes_an_empty_object(web):
+    def invoke(**data):
+        return web.send_structured(type="io.knative.lambda.invoke.sync", data=data)
+
+    missing = [web.send_structured(), invoke(payload=None)]
+    explicit = [web.send_structured(data=None), invoke(payload=None, isNull=True)]
+
+    assert [reply.result[3] for reply in missing + explicit] == ["{}", "{}", "null", "null"]
+
+
+UNTYPED = {
+    "python": {
+        "parser.py": """
+def handler(environ, start_response):
+    start_response("200 OK", [])
+    return [b"BMW" + environ["wsgi.input"].read()]
+"""
+    },
+    "nodejs": {
+        "parser.js": """
+const { buffer } = require('node:stream/consumers');
+exports.handler = async (req, res) => res.end(Buffer.concat([Buffer.from('BMW'), await buffer(req)]));
+"""
+    },
+    "go": {
+        "go.mod": "module parser\n\ngo 1.24\n",
+        "parser.go": """package parser
+
+import (
+	"io"
+	"net/http"
+)
+
+func Handler(w http.ResponseWriter, r *http.Request) {
+	body, _ := io.ReadAll(r.Body)
+	w.Write(append([]byte("BMW"), body...))
+}
+""",
+    },
+}
+
+
+@pytest.mark.parametrize("language", UNTYPED)
+def test_response_without_a_content_type_is_text_if_it_is_utf8(shared, language):
+    web = shared(language, UNTYPED[language], HANDLER="web:parser.handler")
+    binary = {"datacontenttype": "application/octet-stream"}
+
+    text, data = (web.send_structured(data_base64=each, **binary).data["result"] for each in ("w6k=", "/w=="))
+
+    assert text == {"statusCode": 200, "body": "BMWé"}
+    assert data == {"statusCode": 200, "body": "Qk1X/w==", "isBase64Encoded": True}
 
 
 def test_exception_that_a_framework_logs_is_the_invocations_error(shared):

@@ -121,15 +121,17 @@ def _structured(document: Any, text: bytes) -> tuple[dict[str, str], bytes | Non
     """Return the attributes and the data of a JSON document. The data keeps its text."""
     if not isinstance(document, dict):
         raise ValueError("a structured event must be a JSON object")
+    has_data = "data" in document
     data, encoded = document.pop("data", None), document.pop("data_base64", None)
     attributes = {
         name: _attribute_string(name, value) for name, value in document.items() if value is not None
     }
-    if data is None:
+    has_json = is_json(attributes.get("datacontenttype", "application/json"))
+    if data is None and not (has_data and has_json and encoded is None):
         return attributes, None if encoded is None else base64.b64decode(encoded, validate=True)
     if encoded is not None:
         raise ValueError("an event cannot have both data and data_base64")
-    if isinstance(data, str) and not is_json(attributes.get("datacontenttype", "application/json")):
+    if isinstance(data, str) and not has_json:
         return attributes, data.encode(errors="surrogatepass")
     return attributes, bytes(read_members(text)["data"])
 

@@ -4,6 +4,7 @@ package wrapper
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -66,6 +67,7 @@ func adaptApplication(application http.Handler) function {
 		}
 		request, recorder := requestFromEvent(c.event, bytes.TrimSpace(c.event.data)), httptest.NewRecorder()
 		request.writer = recorder
+		recorder.Header()["Content-Type"] = nil // otherwise it guesses the type, and takes "BMW" for an image
 		return func() (any, error) {
 			if err := newExchange(request).serve(application, c); err != nil {
 				return nil, err
@@ -125,7 +127,7 @@ func requestFromEvent(event *event, body []byte) *request {
 	contentType := jsonData
 	if raw, isBytes := event.content.([]byte); isBytes {
 		contentType, body = "application/octet-stream", raw
-	} else if string(body) == "null" {
+	} else if !event.hasData {
 		body = []byte("{}")
 	}
 	head, _ := http.NewRequest(http.MethodPost, "/", nil) // cannot fail for these arguments
@@ -143,10 +145,8 @@ func requestFromEvent(event *event, body []byte) *request {
 
 // resultFromResponse converts a buffered response to a handler result.
 func resultFromResponse(recorder *httptest.ResponseRecorder) (any, error) {
-	status, body, contentType := recorder.Code, recorder.Body.Bytes(), recorder.Header().Get("Content-Type")
-	if contentType == "" {
-		contentType = http.DetectContentType(body)
-	}
+	status, body := recorder.Code, recorder.Body.Bytes()
+	contentType := cmp.Or(recorder.Header().Get("Content-Type"), "text/plain")
 	result := map[string]any{"statusCode": status, "body": nil}
 	switch isJSON := strings.Contains(contentType, "json"); {
 	case status >= 400:

@@ -197,3 +197,8 @@ func parseTrace(candidates ...string) trace {
 func isHex(text string, length int) bool {
 	return len(text) == length && consistsOf(text, digits+"abcdef")
 }
+
+// HasData reports whether the event of a handler's context has data, which may be null.
+func HasData(ctx context.Context) bool {
+	return ctx.Value(invocationKey{}).(*invocation).event.hasData
+}

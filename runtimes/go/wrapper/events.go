@@ -70,6 +70,8 @@ type event struct {
 	// data is JSON, or `null` if there is none. Binary data is a base64 string. So that it is read only once, its syntax
 	// is not checked until it is decoded for the handler.
 	data json.RawMessage
+	// hasData tells an explicit `null` from no data.
+	hasData bool
 	// content is non-JSON data as a string or []byte, or nil.
 	content any
 	// invocationID and correlationID come from an invocation event. Otherwise they are empty.
@@ -190,7 +192,7 @@ func (e *event) setData(body []byte, mediaType, contentType string) error {
 		if !utf8.Valid(body) {
 			return invalidEventf("the body is not JSON: it is not UTF-8")
 		}
-		e.data = body
+		e.data, e.hasData = body, true
 		return nil
 	case len(body) == 0 && (!isBytes(mediaType) || isFormType(mediaType)): // as from curl -d ''
 		return nil
@@ -202,6 +204,7 @@ func (e *event) setData(body []byte, mediaType, contentType string) error {
 		return invalidEventf("content type '%s': the body must be JSON (application/json or %s), text (text/plain) "+
 			"or binary (application/octet-stream)", mediaType, structuredContentType)
 	}
+	e.hasData = true
 	e.data, _ = json.Marshal(e.content) // cannot fail for strings and bytes
 	return nil
 }
@@ -256,7 +259,8 @@ func (e *event) unwrap() error {
 	if e.isDirect() && len(fields) > 1 {
 		return nil
 	}
-	e.data = payload
+	// The control plane also sends null for no data.
+	e.data, e.hasData = payload, hasValue(payload) || e.isDirect() || string(fields["isNull"]) == "true"
 	if string(fields["isBase64Encoded"]) == "true" {
 		raw, isBase64 := fromBase64(payload)
 		if !isBase64 {
@@ -362,7 +366,7 @@ func decodeStructured(body []byte) (*event, error) {
 	case hasValue(encoded):
 		return decoded, decoded.setBase64Data(encoded)
 	case data != nil:
-		decoded.data = data
+		decoded.data, decoded.hasData = data, true
 	}
 	return decoded, nil
 }

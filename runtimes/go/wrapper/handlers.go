@@ -165,7 +165,7 @@ func decodeData(event *event, target any) error {
 	default:
 		return &mismatch{err}
 	}
-	if value := reflect.ValueOf(target).Elem(); value.Kind() == reflect.Map && value.IsNil() {
+	if value := reflect.ValueOf(target).Elem(); !event.hasData && value.Kind() == reflect.Map && value.IsNil() {
 		value.Set(reflect.MakeMap(value.Type()))
 	}
 	return nil

@@ -51,7 +51,7 @@ func (w webApp) handleWebRequest(request *request) *response {
 		return complete(outcome{failure: shuttingDown()})
 	}
 	if !w.isApplication {
-		directEvent.data = urlEvent(request, c)
+		directEvent.data, directEvent.hasData = urlEvent(request, c), true
 	}
 	callHandler, err := prepare(w.function, c)
 	if err != nil {

@@ -184,7 +184,7 @@ async function sendEventRequest(connection, data, event) {
   if (statusCode >= 400) throw new EventRefused(statusCode, body);
   if (!body.length) return { statusCode, body: null };
   try {
-    if (isText(type, body)) return { statusCode, body: type.includes('json') ? parse(body) : body.toString() };
+    if (isText(type || 'text/plain', body)) return { statusCode, body: type?.includes('json') ? parse(body) : body.toString() };
   } catch {
     // the body does not match its content type
   }

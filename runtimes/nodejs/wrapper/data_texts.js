@@ -15,7 +15,7 @@ class JsonText {
 /** Return a valid event's data as JsonText if it may have numbers. An invocation's payload stays parsed. */
 function restoreText({ envelope, data }, { headers, body }) {
   const mayHaveNumbers = typeof data === 'number' || (typeof data === 'object' && data && !Buffer.isBuffer(data));
-  if (!mayHaveNumbers || envelope.type.startsWith(INVOKE_PREFIX) || 'content-encoding' in headers) return data ?? {};
+  if (!mayHaveNumbers || envelope.type.startsWith(INVOKE_PREFIX) || 'content-encoding' in headers) return data === undefined ? {} : data;
   if (!/^application\/cloudevents/i.test(headers['content-type'])) return new JsonText(body.toString());
   const members = readMembers(body.toString());
   const encoded = JSON.parse(members.get('data_base64') ?? 'null');

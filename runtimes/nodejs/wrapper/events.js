@@ -62,6 +62,8 @@ function decode(headers, body, newId) {
     if (invocation.data.isBase64Encoded === true) {
       invocation.data.payload = decodeBase64(invocation.data.payload, 'isBase64Encoded is true, but the payload is not valid base64');
     }
+    // The control plane also sends null for no data.
+    if (source !== DIRECT_SOURCE && invocation.data.isNull !== true) invocation.data.payload ??= undefined;
     return unwrapPayload(invocation.envelope, invocation.data);
   }
   return type === START_TYPE && extensions.invocation !== undefined ? restoreInvocation(invocation) : invocation;

@@ -50,7 +50,7 @@ async function emit(type, data, attributes, { inherited, signal, isReplayCheck }
 
 function dataFields(data) {
   if (data instanceof Uint8Array) return { datacontenttype: 'application/octet-stream', data_base64: Buffer.from(data).toString('base64') };
-  return data === undefined || data === null ? {} : { datacontenttype: 'application/json', data };
+  return data === undefined ? {} : { datacontenttype: 'application/json', data };
 }
 
 function encode(event) {

@@ -60,7 +60,7 @@ async function resultFromResponse(response) {
     if (name === 'set-cookie') cookies.push(value);
     else if (!response.url || !STALE_FETCH_HEADERS.has(name)) headers[name] = value;
   }
-  const result = { statusCode: response.status, headers, ...bodyOf(bytes, headers['content-type'] ?? '') };
+  const result = { statusCode: response.status, headers, ...bodyOf(bytes, headers['content-type'] || 'text/plain') };
   return cookies.length ? { ...result, cookies } : result;
 }
 

@@ -212,9 +212,9 @@ class App {
   }
 }
 
-/** Return the handler's first argument. Missing or null data becomes {}, so that `event.name` never throws. */
-function dataOf({ data }) {
-  return data ?? {};
+/** Return the handler's first argument. Missing data becomes {}, so that `event.name` never throws. */
+function dataOf({ data = {} }) {
+  return data;
 }
 
 function contextIdOf(data) {

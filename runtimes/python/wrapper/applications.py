@@ -112,10 +112,8 @@ def _request_from_event(data: Any, context: Context) -> Request:
     elif isinstance(data, bytes):
         content_type, body = "application/octet-stream", data
     else:
-        content_type, body = (
-            "application/json",
-            json.dumps({} if data is None else data, separators=(",", ":")).encode(),
-        )
+        content_type = "application/json"
+        body = json.dumps({} if data is ... else data, separators=(",", ":")).encode()
     headers = {f"ce-{name}": quote(value) for name in _ATTRIBUTES if (value := getattr(event, name))}
     headers |= {"host": "localhost", "content-type": content_type, "content-length": str(len(body))}
     headers["x-forwarded-for"] = UNKNOWN_ADDRESS  # The sender of an event must not pass for localhost.
@@ -133,6 +131,6 @@ def _result_from_response(exchange: Exchange, context: Context) -> dict[str, Any
     if not body:
         return {**result, "body": None}
     with contextlib.suppress(ValueError):
-        if is_text(content_type):
+        if not content_type or is_text(content_type):
             return {**result, "body": json.loads(body) if "json" in content_type else body.decode()}
     return {**result, "body": base64.b64encode(body).decode(), "isBase64Encoded": True}

@@ -118,13 +118,13 @@ class Context:
         self.logger = _LOGGER
         self.recording = None
 
-    def emit(self, event_type: str, data: Any = None, /, **attributes: Any) -> str:
+    def emit(self, event_type: str, data: Any = ..., /, **attributes: Any) -> str:
         """Publish an event, and return its ID once it is stored. Raises EmitError."""
         from . import publishing  # Imported lazily: http.client slows a cold start.
 
         return publishing.emit(event_type, data, attributes, self, self.inherited_attributes())
 
-    async def emit_async(self, event_type: str, data: Any = None, /, **attributes: Any) -> str:
+    async def emit_async(self, event_type: str, data: Any = ..., /, **attributes: Any) -> str:
         """Like `emit`, but does not block the event loop."""
         import asyncio
 

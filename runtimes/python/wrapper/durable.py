@@ -29,7 +29,7 @@ def forward_to_control_plane(context: Context, data: Any) -> Response | None:
         "namespace": context.third_party_id,
         "correlationId": context.correlation_id,
         "metadata": {**context.metadata, "event": {"type": event.type, "subject": event.subject or ""}},
-        "payload": base64.b64encode(data).decode() if is_bytes else data,
+        "payload": base64.b64encode(data).decode() if is_bytes else None if data is ... else data,
         "isBase64Encoded": is_bytes,
     }
     headers = {
@@ -43,7 +43,8 @@ def forward_to_control_plane(context: Context, data: Any) -> Response | None:
         "time": event.time or "",
     }
     header_lines = (f"ce-{name}: {quote(value)}" for name, value in headers.items() if value)
-    return Response(200, ("Content-Type: application/json", *header_lines), json.dumps(invocation).encode())
+    body = json.dumps(invocation, ensure_ascii=False).encode(errors="backslashreplace")
+    return Response(200, ("Content-Type: application/json", *header_lines), body)
 
 
 def read_run_outcome(outcome: Outcome) -> Outcome:

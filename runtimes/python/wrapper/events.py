@@ -3,10 +3,11 @@
 A request without `ce-` headers is a direct invocation of type `io.knative.lambda.invoke.sync`. Its body is
 the data, or an object whose only key is `payload`.
 
-`io.knative.lambda.invoke.*` events wrap their data in `payload`, which is unwrapped. Their `invocationId`,
-`correlationId` and `metadata` (`deadlineAt`, `traceId`, `spanId`) are honoured. `functionName` and
-`namespace` are not checked, because Triggers have already routed the event. Through the Broker, such an event
-arrives as a `parser.start` whose `invocation` extension has the original attributes.
+`io.knative.lambda.invoke.*` events wrap their data in `payload`, which is unwrapped. Null means no data,
+unless `isNull` is true. Their `invocationId`, `correlationId` and `metadata` (`deadlineAt`, `traceId`,
+`spanId`) are honoured. `functionName` and `namespace` are not checked, because Triggers have already routed
+the event. Through the Broker, such an event arrives as a `parser.start` whose `invocation` extension has the
+original attributes.
 
 Decoding has no side effects: callers pass `new_id`, which generates the IDs of events and invocations.
 """
@@ -76,7 +77,7 @@ class Invocation(NamedTuple):
 
     envelope: Envelope
     data: Any
-    """Any JSON value, a string or bytes. None if the event has no data."""
+    """Any JSON value, a string or bytes. `...` if the event has no data."""
     invocation_id: str | None = None
     correlation_id: str | None = None
     metadata: Mapping[str, Any] | None = None
@@ -116,6 +117,8 @@ def decode(headers: Mapping[str, str], body: bytes, *, new_id: Callable[[], str]
             data["payload"] = _decode_base64(
                 data["payload"], "isBase64Encoded is true, but the payload is not valid base64"
             )
+        if data["payload"] is None and envelope.source != DIRECT_SOURCE and data.get("isNull") is not True:
+            data["payload"] = ...
         return _unwrap_payload(envelope, data)
     if envelope.type == START_TYPE and "invocation" in envelope.extensions:
         return _restore_invocation(envelope, data)
@@ -241,7 +244,7 @@ def _decode_body(body: bytes, media_type: str, content_type: str) -> Any:
     if media_type == "application/json" or _JSON_TYPE.fullmatch(media_type):
         return _parse_json(body)
     if not body and (_FORM_TYPE.match(media_type) or not _MEDIA_TYPE.fullmatch(media_type)):
-        return None  # As from `curl -d ''`.
+        return ...  # As from `curl -d ''`.
     if not _MEDIA_TYPE.fullmatch(media_type):
         raise InvalidEvent(
             f"content type {media_type!r}: the body must be JSON (application/json or "
@@ -265,11 +268,11 @@ def _decode_structured(body: bytes) -> tuple[Envelope, Any]:
     document = _parse_json(body)
     if not isinstance(document, dict):
         raise InvalidEvent("a structured event must be a JSON object")
-    data = document.pop("data", None)
+    data = document.pop("data", ...)
     encoded = document.pop("data_base64", None)
     envelope = _build_envelope(_stringify_attributes(document), "the attribute {}")
     if encoded is not None:
-        if data is not None:
+        if data not in (None, ...):
             raise InvalidEvent("data and data_base64 are mutually exclusive")
         content_type = envelope.datacontenttype or ""
         media_type = content_type.partition(";")[0].strip().lower()
@@ -335,10 +338,10 @@ def _decode_base64(encoded: Any, message: str) -> bytes:
 
 
 def _parse_json(body: bytes) -> Any:
-    """Parse strict UTF-8 JSON without NaN. An empty body is None. A byte order mark is ignored."""
+    """Parse strict UTF-8 JSON without NaN. An empty body is `...`. A byte order mark is ignored."""
     body = body.removeprefix(BOM_UTF8)
     if not body:
-        return None
+        return ...
     try:
         return _decode_json(body.decode("utf-8"))
     except RecursionError as error:

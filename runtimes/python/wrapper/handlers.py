@@ -63,7 +63,7 @@ class Handler(NamedTuple):
 
     def __call__(self, data: Any, context: Context) -> Any:
         """Call the function with the arguments that it accepts. The result may be awaitable."""
-        event = {} if data is None else data
+        event = {} if data is ... else data
         return self.function(event, context) if self.takes_context else self.function(event)
 
 

@@ -19,7 +19,7 @@ class MixedHandler(Handler):
 
     def __call__(self, data: Any, context: Context) -> Any:
         """Call the function. If it returns the event, null and boolean data are restored."""
-        event = create_event(context.event, data)
+        event = create_event(context.event, None if data is ... else data)
         value = super().__call__(event, context)
         if value is event:
             return event.returned()

@@ -104,7 +104,7 @@ def encode_event(
 def _data_fields(data: Any) -> dict[str, Any]:
     if isinstance(data, bytes | bytearray):
         return {"datacontenttype": "application/octet-stream", "data_base64": base64.b64encode(data).decode()}
-    return {} if data is None else {"datacontenttype": "application/json", "data": data}
+    return {} if data is ... else {"datacontenttype": "application/json", "data": data}
 
 
 def _encode(event: dict[str, Any]) -> bytes:

@@ -90,6 +90,14 @@ async def test_scheduler_receives_entries_or_error_of_its_own_runs(end, data, en
     assert (receivers.scheduler.sent, len(receivers.backend.sent)) == ([expected], 4)
 
 
+async def test_result_keeps_its_size_in_the_callback(receivers):
+    receivers.backend.send = receivers.backend.sent.append
+
+    await receivers.report(result={"body": "é" * 1000 + "\ud83d"})
+
+    assert f'"result":"{"é" * 1000}\\ud83d"'.encode() in receivers.backend.sent[0].body
+
+
 async def test_rejection_by_the_scheduler_is_final_and_an_outage_affects_only_its_receiver(receivers):
     receivers.scheduler.error = EventRejected("400")
     with pytest.raises(InvalidEvent, match="schedulerUri: 400"):

@@ -1,73 +1,24 @@
 """Sends generated JSON values and bytes along each path of an event, and compares what arrives."""
 
 import asyncio
-import base64
 import json
-import random
 from concurrent.futures import ThreadPoolExecutor
-from decimal import Decimal
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from importlib.metadata import version
 
 import pytest
-import urllib3
 
 from kn_lambda import Client, ClientError, InvocationFailed
 from local import stack_configuration
 from local.api_tokens import tokens_file
 from local.processes import Session
 from tests.support.servers import serve_in_thread
+from tests.support.values import ECHOES, TYPES, Sender, exact, generate_values, read_results
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.long, pytest.mark.downloads]
 
 PYTHON_SDK = "aws-durable-execution-sdk-python"
-ECHOES = {
-    "python": {
-        "handler.py": """
-import base64
-
-def handler(event, context):
-    if context.event.type == "value.failing" and "replaycount" not in context.event.extensions:
-        raise ValueError("until it is replayed")
-    if context.event.type == "value.relayed":
-        context.emit("value.emitted", event, id=f"{context.event.id} by python")
-    if isinstance(event, bytes):
-        return {"statusCode": 200, "body": base64.b64encode(event).decode(), "isBase64Encoded": True}
-    return event
-"""
-    },
-    "nodejs": {
-        "handler.js": """
-exports.handler = async (event, { event: { id, type, extensions } }) => {
-  if (type === 'value.failing' && !extensions.replaycount) throw new Error('until it is replayed');
-  if (type === 'value.relayed') await knLambda.emit('value.emitted', event, { id: `${id} by nodejs` });
-  if (!Buffer.isBuffer(event)) return event;
-  return { statusCode: 200, body: event.toString('base64'), isBase64Encoded: true };
-};
-"""
-    },
-    "go": {
-        "handler.go": """package handler
-
-import (
-	"context"
-	"errors"
-)
-
-func Handler(ctx context.Context, event any) (any, error) {
-	if count, _ := ctx.Value("replaycount").(string); ctx.Value("type") == "value.failing" && count == "" {
-		return nil, errors.New("until it is replayed")
-	}
-	if ctx.Value("type") == "value.relayed" {
-		emit := ctx.Value("emit").(func(string, any, ...string) error)
-		return event, emit("value.emitted", event, "id", ctx.Value("id").(string)+" by go")
-	}
-	return event, nil
-}
-"""
-    },
-}
 WORKFLOWS = {
     "python-workflow": {
         "requirements.txt": f"{PYTHON_SDK}=={version(PYTHON_SDK)}",
@@ -93,36 +44,6 @@ exports.handler = withDurableExecution(async (event, context) => {
     },
 }
 """Go has no SDK for durable functions, so it takes part as a child."""
-TYPES = ["value.published", "value.relayed", "value.emitted", "value.failing"]
-EDGES = [b"", b'"{}"', "", "aGk=", 0, False, [], 2**53 + 1, -(2**255), 1.5e-13]
-
-
-def generate_value(rng, depth=0):
-    def text():
-        return "".join(rng.choices('a0 %"\\\0\n<é€😀\u2028\ufffd', k=rng.randrange(8)))
-
-    scalars = [
-        lambda: rng.choice([-1, 1]) * rng.getrandbits(rng.choice([8, 53, 54, 64, 256])),
-        lambda: rng.choice([-1, 1]) * (2**53 + rng.randrange(-2, 3)),
-        lambda: rng.uniform(-1, 1) * 10.0 ** rng.randrange(-30, 30),
-        lambda: rng.choice([None, True, False, str(rng.getrandbits(80))]),
-        text,
-    ]
-    containers = [
-        lambda: [generate_value(rng, depth + 1) for _ in range(rng.randrange(8))],
-        # After a key with a backslash, JSON.parse of Node.js 24 can return it for another key.
-        lambda: {text().replace("\\", ""): generate_value(rng, depth + 1) for _ in range(rng.randrange(8))},
-    ]
-    return rng.choice(scalars * (depth > 0) + containers * (depth < 4))()
-
-
-def exact(value):
-    """Return a form in which only equal values compare equal. JSON does not tell 1.0 from 1."""
-    if isinstance(value, dict):
-        return {key: exact(item) for key, item in value.items()}
-    if isinstance(value, list):
-        return [exact(item) for item in value]
-    return ("number", Decimal(repr(value))) if type(value) in (int, float) else value
 
 
 class Backend(BaseHTTPRequestHandler):
@@ -132,30 +53,6 @@ class Backend(BaseHTTPRequestHandler):
         self.end_headers()
 
     def log_message(self, *_): ...
-
-
-def read_results(outcomes):
-    return {
-        (outcome["function"], outcome["event"]["id"]): exact(
-            base64.b64decode(outcome["result"]) if outcome.get("isBase64Encoded") else outcome["result"]
-        )
-        for outcome in outcomes
-        if outcome["succeeded"] and outcome["function"] in ECHOES
-    }
-
-
-def check_events(client, values, outcomes, replay):
-    expected = {}
-    for number, value in enumerate(values):
-        for kind in ("published", "relayed", "failing"):
-            event_id = f'{kind} {number} 50%25 "é"'
-            client.publish(f"value.{kind}", value, tenant="acme", id=event_id)
-            emitted = [f"{event_id} by {name}" for name in ECHOES if kind == "relayed"]
-            expected |= {(name, each): exact(value) for name in ECHOES for each in (event_id, *emitted)}
-    replayed = []
-    eventually(lambda: replayed.append(replay()) or sum(replayed) == len(values) * len(ECHOES))
-    results = eventually(lambda: read_results(outcomes), until=lambda found: len(found) >= len(expected))
-    assert results == expected
 
 
 def check_workflows(client, values, outcomes):
@@ -181,23 +78,13 @@ def check_workflows(client, values, outcomes):
 
 
 def check_values(url, token, outcomes):
-    def replay():
-        headers = {"Authorization": f"Bearer {token}"}
-        response = urllib3.request(
-            "POST", f"{url}/api/dlq/replay", json={"force": True, "count": 100}, headers=headers, timeout=60
-        )
-        return response.json()["replayed"]
-
-    client, rng = Client(url, token), random.Random(157)
-    values = [*EDGES, rng.randbytes(300), *(generate_value(rng) for _ in range(10))]
+    client, values = Client(url, token), generate_values()
     specs = {name: {"on": TYPES} for name in ECHOES} | {name: {"durable": {}} for name in WORKFLOWS}
     code = ECHOES | WORKFLOWS
     with ThreadPoolExecutor(len(code)) as pool:
         list(pool.map(lambda name: client.deploy(f"acme/{name}", code[name], spec=specs[name]), code))
 
-    for name in ECHOES:
-        assert exact([client.invoke(f"acme/{name}", value) for value in values]) == exact(values), name
-    check_events(client, values, outcomes, replay)
+    Sender(client, url, token, list(ECHOES), outcomes.copy).check_all(values)
     check_workflows(client, values, outcomes)
 
 

@@ -29,7 +29,7 @@ async def test_accepts_structured_and_batched_events(world):
         ({"data": "text"}, b'"text"'),
         ({"data": "text", "datacontenttype": "Application/JSON ; charset=utf-8"}, b'"text"'),
         ({"data_base64": "AAE="}, b"\0\1"),
-        ({"data": None, "subject": None}, b""),
+        ({"data": None, "subject": None}, b"null"),
         ({}, b""),
     ]
     first, *others = [EVENT | extra | {"n": 5, "b": True} for extra, _ in bodies]

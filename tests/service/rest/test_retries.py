@@ -15,6 +15,7 @@ from components.manifests.function import START_EVENT
 from service.rest import retries
 from tests.automation.tables import cases
 from tests.service.clients import error_text
+from tests.service.messages import raw
 from tests.service.rest.test_runs import call, fail
 from tests.service.shop_harness import orders, set_function_response
 from tests.support.waiting import eventually_async
@@ -56,6 +57,25 @@ async def test_retry_that_runs_or_has_succeeded_is_not_repeated(client, world, r
     assert len(orders(world)) == 2
     assert (await client.post(f"{path}?again=true")).json()["status"] == "succeeded"
     assert len(orders(world)) == 3
+
+
+@cases(({"payload": None}, True), (None, False))
+async def test_retry_tells_null_from_no_data(data, is_null, client, world):
+    set_function_response(world, 422, error={"code": "RUNTIME_ERROR", "message": "no"})
+    event = {"specversion": "1.0", "id": "1", "source": "s", "type": "io.knative.lambda.invoke.sync"}
+    event |= {"subject": "tp1/p1", **({"data": data} if data else {})}
+    await client.post_event(raw("application/cloudevents+json", json.dumps(event).encode()), "/events")
+    page = await eventually_async(lambda: client.json("/runs"), until=lambda page: page["runs"])
+
+    await client.post(f"/runs/{page['runs'][0]['id']}/retry")
+
+    assert ["isNull" in sent["data"] for _, sent, _ in world.functions.called] == [is_null] * 2
+
+
+async def test_dead_letter_of_a_start_event_has_its_senders_subject(client, program):
+    program.store_dead_letter("e-1", type=START_EVENT, source="network.notifi.tp1", subject="p1")
+
+    assert [letter["subject"] for letter in (await client.json("/api/dlq/letters"))["letters"]] == ["p1"]
 
 
 async def test_retry_of_a_dead_replica_is_repeated_only_on_request(client, world, run):

@@ -70,8 +70,8 @@ func (f *lambdaFunction) invoke(ctx context.Context, data json.RawMessage) (resu
 		p.kill()
 		p = nil
 	}
-	// Go decodes null into any type. Other languages get an empty object, as Python and JavaScript handlers do.
-	if len(data) == 0 || f.command.isExec && string(data) == "null" {
+	// Without data, Go gets null, which it decodes into any type. Other languages get an empty object.
+	if len(data) == 0 || f.command.isExec && !wrapper.HasData(ctx) {
 		data = json.RawMessage("{}")
 	}
 	invocation := &lambdaInvocation{ctx: ctx, data: data, reply: make(chan lambdaReply, 1)}

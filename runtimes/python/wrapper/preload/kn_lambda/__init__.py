@@ -26,14 +26,14 @@ Context = _context.Context
 EmitError = _publishing.EmitError
 
 
-def emit(event_type: str, data: Any = None, /, **attributes: Any) -> str:
+def emit(event_type: str, data: Any = ..., /, **attributes: Any) -> str:
     """Publish an event, and return its ID once it is stored. Raises EmitError."""
     context = _context.current_invocation()
     inherited = context.inherited_attributes() if context else _forwarded_attributes()
     return str(_publishing.emit(event_type, data, attributes, context, inherited))
 
 
-async def emit_async(event_type: str, data: Any = None, /, **attributes: Any) -> str:
+async def emit_async(event_type: str, data: Any = ..., /, **attributes: Any) -> str:
     """Like `emit`, but does not block the event loop."""
     import asyncio
 

@@ -6,6 +6,6 @@ SPECIAL_DATA = {"bytes": b"\x00\xff", "large": "x" * 11 * 2**20, "infinite": {"t
 def handler(event, context):
     if "returns" in event:
         return event["returns"]
-    data = SPECIAL_DATA[event["special"]] if "special" in event else event.get("data")
+    data = SPECIAL_DATA[event["special"]] if "special" in event else event.get("data", ...)
     context.emit(event["type"], data, **event.get("attributes", {}))
     return "emitted"
