@@ -28,7 +28,6 @@ from automation.concurrency import large_payloads
 from automation.concurrency.async_slots import AsyncSlots
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor, FairSemaphore
-from automation.dead_letters.causes import describe_missed
 from automation.dead_letters.model import add_failure_attributes, failure_attributes
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events import event_content, event_rules
@@ -50,7 +49,12 @@ from automation.invocations.fan_outs import FanOuts
 from automation.invocations.function_events import CheckedEvent
 from automation.invocations.function_triggers import FunctionTriggers
 from automation.invocations.loops import LoopStopped, find_looping
-from automation.invocations.routing_decisions import Audience, RoutingDecision, filters_only_on_origin
+from automation.invocations.routing_decisions import (
+    Audience,
+    RoutingDecision,
+    describe_missed,
+    filters_only_on_origin,
+)
 from automation.invocations.start_events import TraceContext, start_events
 from automation.invocations.subscribers import Subscribers, Subscription
 from automation.invocations.subscription_watcher import SubscriptionWatcher

@@ -128,3 +128,11 @@ def find_only_tenant(attributes: Mapping[str, str], subscribers: Iterable[Functi
 def filters_only_on_origin(on: str) -> bool:
     """Return whether a function's `spec.on` reads no attributes except type and source."""
     return all(entry.keys() <= _ORIGIN_ATTRIBUTES for entry in json.loads(on or "[]"))
+
+
+def describe_missed(reason: str) -> tuple[int, bytes]:
+    """Return the status and the response for the dead letter of an event that its function must not get.
+
+    The status is permanent, because an automatic replay would run the function after all.
+    """
+    return 422, json.dumps({"error": {"code": "SYSTEM_ERROR", "message": reason}}).encode()

@@ -9,10 +9,10 @@ from dataclasses import dataclass, replace
 
 from automation.consumer.http_client import HttpResponse
 from automation.consumer.ordered_failures import Head, name_gap, reveal_failure
-from automation.dead_letters.causes import describe_missed
 from automation.dead_letters.outcomes import build_local_outcome
 from automation.events.model import FunctionId
 from automation.events.outcome_events import InvocationIds
+from automation.invocations.routing_decisions import describe_missed
 from components.event_paths import MISSED_HEADER
 from local.emulator.eventing.messages import InvalidEventError, Message, decode, is_event
 from local.emulator.eventing.retries import Policy, Response
