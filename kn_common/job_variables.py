@@ -7,7 +7,7 @@ from typing import Final
 
 CALL: Final = "CALL"
 """The event with which `monitor.caller` invokes a function."""
-REVISION: Final = "REVISION"
+CALL_REVISION: Final = "CALL_REVISION"
 """The number of that function's revision."""
 
 # `monitor.schedule`

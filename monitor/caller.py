@@ -15,7 +15,7 @@ import sys
 import uuid
 from collections.abc import Mapping
 
-from kn_common.job_variables import CALL, REVISION
+from kn_common.job_variables import CALL, CALL_REVISION
 from monitor import event_sender, logs
 from monitor.events import Message
 from monitor.stop import Stop
@@ -72,7 +72,7 @@ def _attributes(headers: Mapping[str, str], environ: Mapping[str, str]) -> dict[
     event_headers = {
         name: value for name, value in headers.items() if name.startswith("ce-") or name == "content-type"
     }
-    if revision := environ.get(REVISION):
+    if revision := environ.get(CALL_REVISION):
         event_headers["ce-revision"] = revision
     return event_headers | {
         "ce-id": str(

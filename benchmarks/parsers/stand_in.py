@@ -33,7 +33,7 @@ from local.emulator.node.host import Host
 from local.emulator.node.pod_status import ContainerState, pod_status
 from local.emulator.objects import Json, key, label, timestamp
 from local.emulator.serving.gateway import Gateway
-from local.emulator.serving.manifests import SERVICE_LABEL
+from local.emulator.serving.manifests import REVISION_LABEL, SERVICE_LABEL
 from runtimes.python.wrapper import events, replies
 from runtimes.python.wrapper.call_failures import Outcome, timed_out
 from runtimes.python.wrapper.context import Context, Trace
@@ -97,7 +97,13 @@ class StandInPod:
     def __init__(self, data: Path, host: Host, pod: Json) -> None:
         namespace, name = key(pod)
         service = label(pod, SERVICE_LABEL)
-        self._settings = Settings(service, namespace, label(pod, "third-party-id"), label(pod, "parser-id"))
+        self._settings = Settings(
+            service,
+            namespace,
+            label(pod, "third-party-id"),
+            label(pod, "parser-id"),
+            label(pod, REVISION_LABEL),
+        )
         self._sender = _Sender(Addresses.load(data).service + invocation_records.PATH, name)
         self._lines = deque[str](maxlen=_MAX_LOG_LINES)
         # The image is prebuilt, which saves the builds. Only built images get this annotation.
@@ -141,7 +147,14 @@ class StandInPod:
         self._sender.add(context, outcome.duration_seconds * 1000, outcome.failure)
         self._sender.has_records.set()
         self._log(context)
-        reply = replies.build_reply(context, outcome, memory_used_mb=20, debug=False, is_application=False)
+        reply = replies.build_reply(
+            context,
+            outcome,
+            memory_used_mb=20,
+            debug=False,
+            is_application=False,
+            knative_revision=self._settings.knative_revision,
+        )
         headers = dict(line.split(": ", 1) for line in reply.headers)
         return web.Response(status=reply.status, body=reply.body, headers=headers)
 

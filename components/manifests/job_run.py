@@ -32,7 +32,7 @@ from components.manifests.function import (
 )
 from components.manifests.metadata import NO_EVICTION, Manifest, manifest_of, object_meta
 from components.manifests.placement import ANYWHERE, Placement
-from kn_common.job_variables import CALL, REVISION
+from kn_common.job_variables import CALL, CALL_REVISION
 
 COMPONENT: Final = "run"
 RUN: Final = "build.notifi.network/run"
@@ -215,7 +215,7 @@ def _function(args: RunArgs) -> Manifest:
 def _caller(args: RunArgs) -> Manifest:
     values = {
         CALL: args.event,
-        REVISION: str(args.function.number),
+        CALL_REVISION: str(args.function.number),
         "TIMEOUT_SECONDS": str(args.timeout_seconds),
         "BROKER_URL": args.function.broker_url,
         "PORT": str(PORT),

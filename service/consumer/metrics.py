@@ -92,7 +92,7 @@ class _BacklogCollector(Collector):
         text = "Age of the oldest event in a function's backlog."
         age = GaugeMetricFamily("knative_lambda_backlog_age_seconds", text, labels=["function"])
         text = "1 for an ordered function that has stopped at a failed or a missed event."
-        blocked = GaugeMetricFamily("knative_lambda_function_blocked", text, labels=["function", "name"])
+        blocked = GaugeMetricFamily("knative_lambda_backlog_blocked", text, labels=["function", "name"])
         for name, backlog in self._replica.backlogs.merge_by_name().items():
             if backlog.subscriber.function:
                 events.add_metric([name], backlog.events)

@@ -307,7 +307,7 @@ def test_caller_publishes_and_logs_response(status, code, world, capsys):
     with TinyServer() as function:
         function.handler = lambda _: Response(status, [1], {"ce-type": "answer", "ce-id": str(uuid.uuid4())})
         call = {"CALL": json.dumps(event), "TIMEOUT_SECONDS": "5", "PORT": str(function.port)}
-        variables = world.variables | call | {"REVISION": "3"}
+        variables = world.variables | call | {"CALL_REVISION": "3"}
         assert [caller.main(variables), caller.main(variables)] == [code, code]
 
     first, second = world.broker.requests

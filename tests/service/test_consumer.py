@@ -54,7 +54,7 @@ async def test_small_and_large_events_get_the_same_429(monkeypatch):
 
 async def test_probes_and_metrics_follow_dispatcher(monkeypatch):
     dispatcher, arguments = SimpleNamespace(consuming=True, in_flight=2, replicas=1, stalled_seconds=0), []
-    dispatcher.describe_outcomes = WaitingOutcomes
+    dispatcher.describe_outcomes, dispatcher.deliveries = WaitingOutcomes, SimpleNamespace(outbox=None)
     monkeypatch.setattr(consumer, "Dispatcher", lambda *parts: arguments.extend(parts) or dispatcher)
     client, metrics = Client(consumer.create_app(read(REQUIRED_VARIABLES))), arguments[0].metrics
     value, delivered = metrics.registry.get_sample_value, {"receiver": "service", "outcome": "delivered"}

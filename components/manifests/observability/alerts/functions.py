@@ -85,7 +85,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         )
     yield Alert(
         name="FunctionBlocked",
-        when=_max_by_function(scope.ours("knative_lambda_function_blocked")),
+        when=_max_by_function(scope.ours("knative_lambda_backlog_blocked")),
         lasts="2m",
         summary=f"{NAME} is ordered, and has stopped at an event that fails or that it has missed. "
         + _describe_backlog_age(scope),

@@ -567,7 +567,7 @@
 - alert: FunctionBlocked
   case: both replicas of the consumer know the blocking event
   series:
-    knative_lambda_function_blocked{$ours,$ab,pod="1..2"}: (_|1)x9
+    knative_lambda_backlog_blocked{$ours,$ab,pod="1..2"}: (_|1)x9
     knative_lambda_backlog_age_seconds{$ours,function="lambda-a-b",pod="1..2"}: 150x9
   at: 2m
   labels: {function: lambda-a-b, name: a/b}

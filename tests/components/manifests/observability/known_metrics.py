@@ -66,6 +66,7 @@ DEAD_LETTERS = {
 """The dead letter handler's queried metrics, with their target labels."""
 
 CONSUMER = {
+    "knative_lambda_backlog_blocked": {"job", "namespace", "function", "name"},
     "knative_lambda_consumer_stalled_seconds": {"job", "namespace"},
     "knative_lambda_waiting_outcome_age_seconds": {"job", "namespace", "tenant"},
     "dlq_outcome_discarded_timestamp_seconds": {"job", "namespace", "tenant"},
