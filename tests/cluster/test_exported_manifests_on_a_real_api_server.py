@@ -75,7 +75,7 @@ def declared_content(live: Manifest) -> Manifest:
     return content
 
 
-@pytest.mark.parametrize(("declare", "count"), [(environment, 53), (function, 5)])
+@pytest.mark.parametrize(("declare", "count"), [(environment, 54), (function, 5)])
 def test_exported_manifests_match_stack_objects(
     real_kubeconfig: str,
     server: Server,
