@@ -49,9 +49,8 @@ class Broker(Fake):
         if self.error:
             raise self.error
         attributes = {name.removeprefix("ce-"): value for name, value in message.headers.items()}
-        self.sent.append(
-            {**attributes, "data": message.body} if "id" in attributes else json.loads(message.body)
-        )
+        is_binary = attributes and "cloudevents" not in message.content_type
+        self.sent.append({**attributes, "data": message.body} if is_binary else json.loads(message.body))
 
     async def send_async(self, message):
         await asyncio.to_thread(self.send, message)  # A test may replace `send` with one that blocks.
