@@ -106,6 +106,7 @@ class PlanJson(TypedDict, total=False):
     quotas: dict[str, QuotaIncreaseJson]
     summary: list[SummaryLineJson]
     code: CodeChangeJson | None
+    stable_code: CodeChangeJson | None
     revision_before: int | None
     revision_after: int | None
     rollout: RolloutJson | None

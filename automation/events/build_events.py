@@ -124,7 +124,12 @@ def build_start(context: ParseContext) -> BuildStart:
 
 def build_retry(context: ParseContext) -> BuildStart:
     """Parse a retry. It may name a build. The other build.start fields come from the last build."""
-    return replace(build_start(context), retry=True)
+    event = replace(build_start(context), retry=True)
+    if not context.fields.flag("serving"):
+        return event
+    for name in filter(context.fields.has, ("build_id", "s3_bucket", "s3_prefix", "language", "runtime")):
+        context.fields.add_problem(name, "cannot be combined with serving; remove one of them")
+    return replace(event, serving=True, force=True)
 
 
 def versioned_build_start(context: ParseContext) -> BuildStart:

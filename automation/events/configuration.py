@@ -271,6 +271,8 @@ class Configuration:
     """True if the handler serves HTTP requests. None means only if it is a web application."""
     calls: HistorySettings | None = None
     """Invocation history settings. None means the environment's default."""
+    replay_test: bool | None = None
+    """Whether each change that could alter a response must pass a replay test."""
     public: Public | None = None
     """Its public access settings. None means that it is reachable only inside the cluster."""
     rollout: RolloutPolicy | None = None

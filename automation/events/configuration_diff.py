@@ -29,6 +29,7 @@ def _describe_default(name: str, field: ScalarField) -> object:
 
 _LABELS_AND_DEFAULTS: Final[Mapping[str, tuple[str, object]]] = {
     **{name: (field.label, _describe_default(name, field)) for name, field in SCALARS.items()},
+    "replay_test": ("the replay test of each change", False),
     "cpu_request": ("CPU request", FunctionArgs.requests[0]),
     "memory_request": ("memory request", FunctionArgs.requests[1]),
     "cpu_limit": ("CPU limit", FunctionArgs.limits[0]),

@@ -73,6 +73,8 @@ def describe_settings(
         yield "Retried errors", errors
     if configuration.get("ordered"):
         yield "Delivery", "in order; a failed event blocks later ones"
+    if configuration.get("replay_test"):
+        yield "Replay test", "before each change that could alter a response"
     if connections := configuration.get("connections"):
         yield "Connections", ", ".join(connections)
     if calls := configuration.get("calls"):

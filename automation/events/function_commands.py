@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Final
 
 from automation.events import function_ids, string_formats
-from automation.events.configuration import ALL_FIELDS, SCALARS
+from automation.events.configuration import ALL_FIELDS, EMPTY_CONFIGURATION, SCALARS
 from automation.events.field_readers import Fields, ParseContext, as_integer, section
 from automation.events.function_spec import aliases, sizes
 from automation.events.function_spec.jobs import job_limits
@@ -47,6 +47,7 @@ _FIELDS_BY_SECTION: Final[Mapping[str, tuple[str, ...]]] = {
     "env": ("env", "secrets"),
     "http": ("http", "public"),
     "rollout": ("rollout", "failures"),
+    "try": ("replay_test",),
 }
 """Fields of the configuration that each section of `spec` sets."""
 
@@ -163,6 +164,7 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
         commit=_parse_commit(section(fields, "commit")) if fields.has("commit") else None,
         release=_parse_release(section(fields, "release")) if fields.has("release") else None,
         application=_parse_application(section(fields, "application")) if fields.has("application") else None,
+        keeps_code=fields.flag("keeps_code"),
         managed_by=fields.text("managed_by", syntax=function_ids.NAME) or "",
         ttl_seconds=fields.integer("ttl_seconds", minimum=1, maximum=stages.MAX_TTL_SECONDS),
         manifest_overrides=fields.data if source.value("use_function_yaml") not in (None, False) else None,
@@ -177,7 +179,11 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
         fields.reject("spec.source.stage.name", event.promoted_from.stage, "any stage but the function's own")
     if event.upgrade:
         _reject_settings_of_upgrade(fields, spec, runtime)
-        event = replace(event, upgrade=replace(event.upgrade, runtime=version or ""))
+        upgrade = replace(event.upgrade, runtime=version or "")
+        # Its `replayTest` is a choice for this one build.
+        event = replace(
+            event, upgrade=upgrade, configuration=EMPTY_CONFIGURATION, specified_fields=frozenset()
+        )
     fields.problems[:] = [aliases.use_written_name(problem, written.data) for problem in fields.problems]
     return event
 

@@ -317,6 +317,8 @@ class BuildStart:
     """One of Priority. It determines the position in the build queue."""
     retry: bool = False
     """Repeat the last build, with its code location, language and runtime."""
+    serving: bool = False
+    """Make that retry build the code that serves instead, if any has ever served."""
     revision: int = 0
     """The revision to rebuild because its image is missing, or 0. Senders cannot set it."""
     reason: str = ""
@@ -443,6 +445,8 @@ class FunctionDeploy:
     """Set if the source is the function's own running revision."""
     has_source: bool = True
     """Whether the event specifies code or an image. If not, it changes only the configuration."""
+    keeps_code: bool = False
+    """Whether its source is only a copy of the deployed code, which its sender has not chosen."""
     language: str | None = None
     runtime: str | None = None
     handler: str | None = None
@@ -455,7 +459,7 @@ class FunctionDeploy:
     canary: tuple[int, ...] = ()
     """Canary traffic percentages for this revision only. If empty, the configured steps apply."""
     tries: bool = False
-    """Whether to run a replay test, and block the rollout unless all responses match."""
+    """Whether this change needs a replay test, whatever the function's settings say."""
     jobs: JobLimits | None = None
     """Limits of Job runs, or None if Jobs are disabled."""
     keeps_jobs: bool = False

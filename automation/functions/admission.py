@@ -37,6 +37,11 @@ def admit(event: FunctionDeploy, settings: AutomationSettings) -> None:
         problems.append(f"spec.jobs.schedules: {', '.join(sorted(unknown))} not found in spec.schedules")
     if event.configuration.ordered and not settings.keeps_order:
         problems.append(f"spec.ordered: {UNORDERED_TRIGGERS}")
+    if event.configuration.replay_test and settings.functions.keeping.off:
+        problems.append(
+            "spec.replayTest: this environment records no invocations to replay; remove `replayTest`, or "
+            "turn on the stack key functionCalls"
+        )
     if event.ttl_seconds and not event.function.stage:
         example = stages.join_tenant(event.function.owner, "pr-12")
         problems.append(f"ttl_seconds: production cannot expire; deploy to a stage, such as {example}")

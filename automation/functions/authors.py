@@ -99,7 +99,7 @@ def _author(request: EventInput, before: Author | None = None, build_id: str = "
     """Return the author of a request. A retry inherits the commit, release and upgrade of its build."""
     event = request.event
     sender = event.meta.sender.name if event.meta.sender else ""
-    is_retry = isinstance(event, BuildStart) and event.retry and not event.revision
+    is_retry = isinstance(event, BuildStart) and event.retry and not (event.revision or event.serving)
     origin = event if isinstance(event, FunctionDeploy) else before if is_retry else None
     return Author(
         build_id=build_id,

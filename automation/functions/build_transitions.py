@@ -11,7 +11,7 @@ from automation.events.model import (
     BuildStart,
     FunctionDeploy,
 )
-from automation.functions import replies, reused_images, setting_layers, spec_changes
+from automation.functions import replay_tests, replies, reused_images, setting_layers, spec_changes
 from automation.functions.commands import ApplyStack, StoreContext
 from automation.functions.inputs import BuildAdmitted, CodeRequest, EventInput, PreparedBuild
 from automation.functions.reconfiguration import reconfigure
@@ -112,8 +112,9 @@ def start_build(transition: Transition) -> Decision:
         transition.accept(spec),
         strict_wrappers=with_hash(state.strict_wrappers, prepared.content_hash, state),
     )
-    wants_replay_test = isinstance(event, FunctionDeploy) and event.tries
+    wants_replay_test = replay_tests.is_requested(event, spec)
     if joined:
+        replay_tests.check_setting(state.function, replace(joined, spec=spec))
         state = replace(
             state,
             build=replace(_with_contexts(joined, event), spec=spec),
@@ -127,16 +128,18 @@ def start_build(transition: Transition) -> Decision:
         unchanged = replace(state, build=supersede(build, transition.now))
         return reconfigure(transition, unchanged, spec, prepared.handler)
     build = _new_build(transition, prepared, spec)
+    replay_tests.check_setting(state.function, build)
     is_full = queue and not queue.has_capacity(state.function.third_party_id)
     make_reply = replies.queued if request.waits and is_full else replies.started
-    retried = isinstance(event, BuildStart) and event.retry
+    is_retry = isinstance(event, BuildStart) and event.retry and not event.revision
+    retried = is_retry and not spec_changes.is_rebuild(state, event)
     tested_job = build.job_name if wants_replay_test or (retried and state.build_needs_replay_test) else ""
     no_cache = bool(state.uncached_build) if retried else isinstance(event, FunctionDeploy) and event.no_cache
     state = replace(
         state,
         build=build,
         uncached_build=build.job_name if no_cache else "",
-        canary=state.canary if retried else transition.canary,
+        canary=state.canary if retried else transition.canary or _keep_canary_steps(state, event),
         tested_build=tested_job,
     )
     state = reused_images.choose_build_method(state, prepared, transition.now)
@@ -147,6 +150,14 @@ def start_build(transition: Transition) -> Decision:
     # Another replica may still be removing this context. Once the build is recorded, no removal begins.
     store_again = [store] if _may_be_removed(transition.state, prepared.content_hash) else []
     return Decision(state, (*commands, *store_again, send_reply))
+
+
+def _keep_canary_steps(state: FunctionState, event: BuildRequest) -> tuple[int, ...]:
+    """Return the steps of a canary whose missing image is built again, so that it keeps its share."""
+    rebuilt = (
+        state.find_deployment(event.revision) if isinstance(event, BuildStart) and event.revision else None
+    )
+    return state.rollout.canary_steps if state.rollout and state.is_newest(rebuilt) else ()
 
 
 def _may_be_removed(state: FunctionState, content_hash: str) -> bool:
@@ -245,7 +256,7 @@ def _is_in_progress(build: Build | None, now: datetime.datetime) -> TypeGuard[Bu
 def _retry_code_request(code: CodeRequest, event: BuildStart, state: FunctionState) -> CodeRequest:
     """Return a retry's code, whose missing fields are taken from the build that it repeats."""
     build = state.build
-    if event.revision and (rebuilt_revision := state.find_deployment(event.revision)):
+    if rebuilt_revision := _find_rebuilt(state, event):
         language = build.language if build and rebuilt_revision.build_id == build.build_id else None
         event = replace(event, language=language or None, runtime=rebuilt_revision.spec.runtime or None)
         return replace(code, event=event, repeated=rebuilt_revision)
@@ -256,6 +267,8 @@ def _retry_code_request(code: CodeRequest, event: BuildStart, state: FunctionSta
         raise InvalidEvent(
             f"{summary}; only the latest build, {build.build_id!r}, can be retried", public=summary
         )
+    if state.has_canary and not build.is_unfinished:
+        raise spec_changes.reject_during_rollout(state)
     if state.upgrade and not state.is_newest(state.find_deployment(state.upgrade.revision)):
         raise InvalidEvent(
             f"the latest build of {state.function} is an upgrade that a later change has superseded; deploy "
@@ -276,6 +289,20 @@ def _retry_code_request(code: CodeRequest, event: BuildStart, state: FunctionSta
     )
     is_from_storage = event.source_bucket or event.source_prefix or not build.is_inline
     return replace(code, event=repeated, repeated=None if is_from_storage else build)
+
+
+def _find_rebuilt(state: FunctionState, event: BuildStart) -> Deployment | None:
+    """Return the revision whose code an event builds again, or None for a retry. Raises InvalidEvent."""
+    if not spec_changes.is_rebuild(state, event):
+        return state.find_deployment(event.revision) if event.revision else None
+    if not state.is_newest(state.serving):
+        raise spec_changes.reject_during_rollout(state)
+    if state.deployment and not state.deployment.content_hash:
+        summary = f"cannot rebuild {state.function}"
+        raise InvalidEvent(
+            f"{summary}: it runs a prebuilt image; build a new one and deploy it", public=summary
+        )
+    return state.deployment
 
 
 def _record_early_cancellation(transition: Transition, event: BuildCancel) -> FunctionState:

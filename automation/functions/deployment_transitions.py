@@ -6,7 +6,15 @@ from typing import Final
 
 from automation.errors import InvalidEvent
 from automation.events.model import FunctionDeploy, FunctionRestart, FunctionRollback, Reply
-from automation.functions import access, build_results, replies, revisions, rollouts, spec_changes
+from automation.functions import (
+    access,
+    build_results,
+    replay_tests,
+    replies,
+    revisions,
+    rollouts,
+    spec_changes,
+)
 from automation.functions.build_transitions import (
     DEFAULT_HANDLER,
     start_build,
@@ -31,7 +39,7 @@ def deploy(transition: Transition) -> Decision:
         return _deploy_image(transition, event)
     if transition.request.promotion:
         return _deploy_promoted(transition, event, transition.request.promotion)
-    if event.has_source:
+    if event.has_source and not (event.keeps_code and transition.state.has_canary):
         return start_build(transition)
     return configure(transition, supersede_upgrade(transition.state, transition.now), event)
 
@@ -48,6 +56,7 @@ def _deploy_image(transition: Transition, event: FunctionDeploy) -> Decision:
     kept_handler = running.handler if running and not is_reset else DEFAULT_HANDLER
     handler = resolve_handler(event, spec, running) or kept_handler
     deployment = build_results.prebuilt_deployment(transition, event.image, handler, spec)
+    replay_tests.check_setting(state.function, deployment)
     if running and deployment.runs_as(running) and not event.force:
         return reconfigure(transition, state, spec, handler)
     return rollouts.roll_out(transition, state, deployment, transition.canary, replies.service_created)
@@ -73,6 +82,7 @@ def _deploy_promoted(transition: Transition, event: FunctionDeploy, promotion: P
         restored=0,
         reason=transition.reason,
     )
+    replay_tests.check_setting(state.function, deployment)
     if before.deployment and before.deployment.image == deployment.image:
         return reconfigure(transition, state, spec, deployment.handler)
     state, commands = rollouts.roll_out(

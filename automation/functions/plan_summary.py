@@ -5,7 +5,7 @@ Each line has a topic, and describes the state after the build has finished. Thi
 
 import datetime
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from automation.api_types.plans import SummaryLineJson
@@ -110,6 +110,35 @@ def summarize_plan(
     return tuple(lines)
 
 
+def find_replaced_stable(before: FunctionState, after_build: FunctionState) -> Deployment | None:
+    """Return the stable revision of an unfinished rollout, if a change takes traffic from it."""
+    old, stable, new = before.deployment, before.serving, after_build.deployment
+    if old is None or new is None or before.is_newest(stable):
+        return None
+    is_promoted = _initial_traffic_percent(after_build.rollout) > _initial_traffic_percent(before.rollout)
+    return stable if is_promoted or (new.number != old.number and not new.restarts) else None
+
+
+def compare_with_stable(
+    before: FunctionState, after_build: FunctionState, code: CodeChange | None, default_cpu_limit: str
+) -> Iterator[SummaryLine]:
+    """Describe the differences from that revision. The other lines compare with the newest one."""
+    stable, new = find_replaced_stable(before, after_build), after_build.deployment
+    if stable is None or new is None:
+        return
+    own_secret = naming.function_secret(before.function.third_party_id, before.function.parser_id)
+    variables = configuration_diff.changed_variables(stable.configuration, new.configuration, own_secret)
+    settings = configuration_diff.changed_settings(stable.configuration, new.configuration, default_cpu_limit)
+    for line in (
+        *_code_lines(stable, new, code, rebuilt=False),
+        *_runtime_lines(stable, new),
+        *(SummaryLine(about="variables", text=text) for text in variables),
+        *(SummaryLine(about="settings", text=text) for text in settings),
+    ):
+        text = f"compared with the stable revision {stable.number}: {line.text}"
+        yield replace(line, text=text, attention=line.attention or line.about == "code")
+
+
 def list_next_times(
     before: FunctionState, after: FunctionState, now: datetime.datetime
 ) -> Iterator[SummaryLine]:
@@ -136,6 +165,7 @@ def is_upgrade_only(before: FunctionState, after_build: FunctionState, code: Cod
     if (
         old is None
         or new is None
+        or find_replaced_stable(before, after_build)
         or (before.configuration, before.jobs) != (after_build.configuration, after_build.jobs)
     ):
         return False

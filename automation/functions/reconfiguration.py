@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from automation.errors import InvalidEvent
 from automation.events.model import FunctionDeploy
-from automation.functions import releases, replies, rollouts, spec_changes
+from automation.functions import access, releases, replay_tests, replies, rollouts, spec_changes
 from automation.functions.replies import Decision
 from automation.functions.spec import Spec
 from automation.functions.state import Build, Deployment, FunctionState
@@ -25,7 +25,8 @@ def configure(transition: Transition, current: FunctionState, event: FunctionDep
                 "spec.runtime, or build it with build.start"
             )
         return transition.commit(replace(state, build=build), replies.configured(state.function, build))
-    state, commands = reconfigure(transition, state, spec, resolve_handler(event, spec, state.deployment))
+    apply = _reconfigure_canary if state.has_canary else reconfigure
+    state, commands = apply(transition, state, spec, resolve_handler(event, spec, state.deployment))
     # Settings that wait for a replay test reach the build when they have passed it.
     is_held = state.replay_test is not None and state.replay_test.is_open
     return Decision(state if is_held else replace(state, build=build), commands)
@@ -36,7 +37,8 @@ def _configure_build(transition: Transition, event: FunctionDeploy, build: Build
         spec = spec_changes.apply_event(build.spec, transition.request)
         if handler := resolve_handler(event, spec, build):
             build = replace(build, handler=handler, serves="")
-        return replace(build, spec=spec)
+        replay_tests.check_setting(transition.state.function, build := replace(build, spec=spec))
+        return build
     with contextlib.suppress(InvalidEvent):  # A failed attempt must not block a valid change.
         if build.is_unfinished:
             return replace(build, spec=spec_changes.apply_event(build.spec, transition.request))
@@ -62,6 +64,7 @@ def reconfigure(transition: Transition, state: FunctionState, spec: Spec, handle
     running = state.deployment
     assert running is not None
     desired = replace(running, spec=spec, handler=handler or running.handler, is_withdrawn=False)
+    replay_tests.check_setting(state.function, desired)
     # Schedules, subscriptions, Jobs and rollout options usually apply without a new revision.
     if desired.runs_as(running) and not _needs_revision(transition, running, spec):
         state = replace(state, deployment=desired)
@@ -73,6 +76,33 @@ def reconfigure(transition: Transition, state: FunctionState, spec: Spec, handle
         state = rollouts.start_rollout(transition, state, desired, at_once=True)
         return transition.commit(state, replies.updated(state))
     return rollouts.roll_out(transition, state, desired, transition.canary, replies.updated)
+
+
+def _reconfigure_canary(transition: Transition, state: FunctionState, spec: Spec, handler: str) -> Decision:
+    """Apply settings without giving the canary's code more traffic. Raises InvalidEvent."""
+    canary, stable, event = state.deployment, state.serving, transition.event(FunctionDeploy)
+    assert canary is not None
+    assert stable is not None
+    if event.has_source and event.runtime not in (None, canary.spec.image_runtime):
+        raise spec_changes.reject_during_rollout(state)
+    desired = replace(canary, spec=spec, handler=handler or canary.handler)
+    replay_tests.check_setting(state.function, desired)
+    if desired.runs_as(canary) and not _needs_revision(transition, canary, spec):
+        return reconfigure(transition, state, spec, handler)
+    public = canary.configuration.public
+    closed = replace(desired, spec=replace(spec, configuration=replace(spec.configuration, public=public)))
+    if public and not spec.configuration.public and closed.runs_as(canary):
+        state = replace(state, deployment=closed)  # `accept` has closed the address.
+        return transition.commit(state, replies.updated(state))
+    if not access.admits_more(access.current_policy(transition.state), spec.configuration):
+        raise spec_changes.reject_during_rollout(state)
+    # Stricter access needs a revision with all traffic, which only the stable code may get.
+    restricted = spec_changes.apply_event(stable.current_spec, transition.request)
+    desired = replace(stable, spec=restricted, restored=0, reason=transition.reason)
+    note = f"stricter access ends the canary: the new revision has the code of revision {stable.number}"
+    return rollouts.roll_out(
+        transition, state, desired, (), lambda after: replies.updated(after).with_notes([note])
+    )
 
 
 def _needs_revision(transition: Transition, running: Deployment, spec: Spec) -> bool:

@@ -5,10 +5,12 @@
 
 from dataclasses import replace
 
-from automation.events.model import BuildComplete, FunctionDeploy, FunctionId
+from automation.errors import InvalidEvent
+from automation.events.model import BuildComplete, BuildStart, FunctionDeploy, FunctionEvent, FunctionId
 from automation.functions.authors import author_of
 from automation.functions.replay_verdicts import Verdict
-from automation.functions.state import Deployment, FunctionState, ReplayTest, has_wrapper
+from automation.functions.spec import Spec
+from automation.functions.state import Build, Deployment, FunctionState, ReplayTest, has_wrapper, serves_http
 from automation.functions.transition import Transition
 from components import naming
 from components.manifests.invocation_history import HistorySettings
@@ -21,10 +23,8 @@ def required_replay_test(
     request, running = transition.request, state.serving
     event = request.event
     is_built = isinstance(event, BuildComplete) and candidate.build_id != ""
-    is_requested = (
-        state.build_needs_replay_test if is_built else isinstance(event, FunctionDeploy) and event.tries
-    )
-    if request.passes_replay_test or not (is_requested or request.differing_calls is not None):
+    is_asked = state.build_needs_replay_test if is_built else is_requested(event, candidate.spec)
+    if request.passes_replay_test or not (is_asked or request.differing_calls is not None):
         return None
     if running is None or not may_differ(running, candidate):
         return None
@@ -34,13 +34,32 @@ def required_replay_test(
         candidate=replace(candidate, cause=transition.cause),
         baseline_revision=running.number,
         began_at=transition.now,
-        is_asked=is_requested,
+        is_asked=is_asked,
         is_built=is_built,
         differing_calls=request.differing_calls,
         canary=canary,
         author=author_of(state, request),
         verdict=Verdict(unjudged=reason) if reason else None,
     )
+
+
+def is_requested(event: FunctionEvent, spec: Spec) -> bool:
+    """Return whether an event, or the spec that it leads to, asks for a test."""
+    if isinstance(event, BuildStart) and event.revision:  # A rollback or a restore needs a missing image.
+        return False
+    return bool(spec.configuration.replay_test) or (isinstance(event, FunctionDeploy) and event.tries)
+
+
+def check_setting(function: FunctionId, image: Build | Deployment) -> None:
+    """Raise InvalidEvent if a function has `replayTest` although no test could pass."""
+    configuration = image.spec.configuration
+    if not configuration.replay_test:
+        return
+    reason = replay_test_unsupported_reason(function, image)
+    if configuration.calls and configuration.calls.off:
+        reason = reason or "with `history: false`, the function has no invocations to replay"
+    if reason:
+        raise InvalidEvent(f"spec.replayTest: {reason}; remove `replayTest`, or set it to false")
 
 
 def may_differ(running: Deployment, candidate: Deployment) -> bool:
@@ -74,15 +93,15 @@ def replay_test_loss_reason(before: FunctionState, after: FunctionState, environ
     return replay_test_unsupported_reason(before.function, new)
 
 
-def replay_test_unsupported_reason(function: FunctionId, *deployments: Deployment) -> str:
+def replay_test_unsupported_reason(function: FunctionId, *deployments: Build | Deployment) -> str:
     """Return why replay tests do not support these deployments, or an empty string."""
     for deployment in deployments:
-        if deployment.configuration.durable:
+        if deployment.spec.configuration.durable:
             return (
                 "replay tests do not support durable functions; use `kn-lambda runs check "
                 f"{function}` to replay their runs"
             )
-        if deployment.is_web:
+        if serves_http(deployment):
             return "replay tests do not support web functions"
         if not has_wrapper(deployment):
             return "replay tests do not support custom servers"

@@ -14,7 +14,7 @@ from automation.events.configuration import (
 )
 from automation.events.function_spec import sizes
 from automation.events.function_spec.aliases import to_documented_name
-from automation.events.model import BuildStart, FunctionDeploy
+from automation.events.model import BuildStart, FunctionDeploy, FunctionEvent
 from automation.functions import setting_layers
 from automation.functions.inputs import EventInput, PreparedBuild, Promotion
 from automation.functions.spec import Spec
@@ -41,11 +41,34 @@ def select_base(state: FunctionState, request: EventInput) -> Build | Deployment
         return rebuilt
     if build is None or running is None:
         return running or build
+    if is_rebuild(state, event):
+        return running
     if isinstance(event, BuildStart) and event.retry:
         return _select_retried(state, build, running)
     has_code = not isinstance(event, FunctionDeploy) or event.has_source
     is_untested = state.build_needs_replay_test or request.differing_calls is not None
     return build if build.is_live and has_code and not (is_untested or state.upgrade) else running
+
+
+def is_rebuild(state: FunctionState, event: FunctionEvent) -> bool:
+    """Return whether an event builds the serving code again. If none has ever served, it is a retry."""
+    return (
+        isinstance(event, BuildStart) and event.serving and any(each.ready_at for each in state.deployments)
+    )
+
+
+def reject_during_rollout(state: FunctionState) -> InvalidEvent:
+    """Return the error for a change that names no code, while two revisions have a claim to the traffic."""
+    function, newest, stable = state.function, state.deployment, state.serving
+    assert newest is not None
+    assert stable is not None
+    summary = f"{function} is rolling out a revision, and this change does not say which code it is for"
+    first = f"promote it with `kn-lambda promote {function} --all`" if state.has_canary else "wait for it"
+    return InvalidEvent(
+        f"{summary}; revision {newest.number} is replacing revision {stable.number}, so {first}, or "
+        f"roll back with `kn-lambda rollback {function} {stable.number}`; then repeat the change",
+        public=f"{summary}; promote it or roll back first",
+    )
 
 
 def _select_retried(state: FunctionState, build: Build, running: Deployment) -> Build | Deployment:

@@ -306,8 +306,7 @@ class Deployment:
     @property
     def is_web(self) -> bool:
         """Whether it serves HTTP requests, by its code or by its settings."""
-        is_server = self.handler.startswith(WEB) or (self.proxy is not None and self.proxy.protocol == HTTP)
-        return is_server or bool(self.configuration.http or self.configuration.public)
+        return serves_http(self)
 
     @property
     def current_spec(self) -> Spec:
@@ -326,12 +325,18 @@ class Deployment:
     def runs_as(self, other: "Deployment") -> bool:
         """Whether both have the same image, handler and configuration.
 
-        Schedules, subscriptions and rollout options are ignored, because they apply without a new revision.
+        Schedules, subscriptions and the options of rollouts are ignored, because they need no new revision.
         """
-        names = ("rollout", "failures", "schedules", "on", "answers")
+        names = ("rollout", "failures", "schedules", "on", "answers", "replay_test")
         ignored = {name: getattr(other.configuration, name) for name in names}
         is_same_configuration = replace(self.configuration, **ignored) == other.configuration
         return is_same_configuration and (self.image, self.handler) == (other.image, other.handler)
+
+
+def serves_http(image: Build | Deployment) -> bool:
+    """Return whether a function serves HTTP requests, by its code or by its settings."""
+    is_server = image.handler.startswith(WEB) or (image.proxy is not None and image.proxy.protocol == HTTP)
+    return is_server or bool(image.spec.configuration.http or image.spec.configuration.public)
 
 
 def has_wrapper(image: Build | Deployment) -> bool:
@@ -669,6 +674,11 @@ class FunctionState:
         if rollout is None or rollout.has_arrived or not rollout.stable:
             return self.deployment
         return self.find_deployment(rollout.stable) or self.deployment
+
+    @property
+    def has_canary(self) -> bool:
+        """Whether the newest deployment has, or is about to get, only a part of the traffic."""
+        return self.rollout is not None and bool(self.rollout.canary_steps)
 
     @property
     def applied(self) -> Deployment | None:

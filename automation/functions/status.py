@@ -677,7 +677,10 @@ def _decision_conditions(description: FunctionJson, observed: Observed) -> Itera
 def _risk_conditions(description: FunctionJson) -> Iterator[Condition]:
     name = function_name(description)
     rebuild = Remedy(
-        label="Rebuild", command=f"deploy FOLDER --name {name} --force", event="command.build.retry"
+        label="Rebuild",
+        command=f"deploy FOLDER --name {name} --force",
+        event="command.build.retry",
+        data={"serving": True},
     )
     if exposure := description.get("exposure"):
         worst, others = exposure["findings"][0], len(exposure["findings"]) - 1

@@ -10,6 +10,7 @@ from typing import Final, TypeVar
 
 from automation.errors import InvalidEvent, PlatformError, UpgradeConflict
 from automation.events.model import Commit, FunctionDeploy, FunctionEvent, FunctionRollback
+from automation.functions import replay_tests
 from automation.functions.build_transitions import supersede_upgrade
 from automation.functions.inputs import Promotion
 from automation.functions.state import BuildStatus, Deployment, FunctionState
@@ -36,7 +37,7 @@ def resolve_upgrade(event: FunctionDeploy, state: FunctionState) -> FunctionDepl
         raise rejection(InvalidEvent, event, problem)
     if problem := _find_pending_change(event, state):
         raise rejection(UpgradeConflict, event, problem)
-    original, suffix = state.original_number(running), "" if event.tries else ", without a replay test"
+    original, is_tested = state.original_number(running), replay_tests.is_requested(event, running.spec)
     action = f"upgrade to {upgrade.runtime}" if upgrade.runtime else "rebuild on the current base image"
     return replace(
         event,
@@ -46,7 +47,7 @@ def resolve_upgrade(event: FunctionDeploy, state: FunctionState) -> FunctionDepl
         runtime=upgrade.runtime or running.spec.runtime or None,
         commit=_find_commit(running, state),
         managed_by=state.managed_by,
-        reason=(event.reason or action) + suffix,
+        reason=(event.reason or action) + ("" if is_tested else ", without a replay test"),
     )
 
 

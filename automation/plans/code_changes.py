@@ -34,18 +34,18 @@ class FileContent:
 
 
 def compare_code(
-    before: FunctionState,
+    old: Deployment | None,
     after: FunctionState,
     prepared: PreparedContext | None,
     store: SourceStore,
     settings: AutomationSettings,
 ) -> CodeChange | None:
-    """Return the differences between the code of two states.
+    """Return the differences between the code of a revision and that of a later state.
 
-    Returns None if both run the same code, or if the second state runs no code or a prebuilt image.
-    `prepared` is the build that leads to the second state, if any.
+    Returns None if both have the same code, or if the state runs no code or a prebuilt image.
+    `prepared` is the build that leads to that state, if any.
     """
-    old, new = before.deployment, after.deployment
+    new = after.deployment
     if new is None or not new.content_hash or (old and old.content_hash == new.content_hash):
         return None
     since = old.number if old else 0

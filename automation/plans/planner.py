@@ -37,10 +37,17 @@ from automation.functions.pending_approval import PendingApproval
 from automation.functions.plan_ids import EXPIRED, REJECTED
 from automation.functions.plan_model import CodeChange, Demand, Plan, Step, service_demand
 from automation.functions.plan_permissions import Permission
-from automation.functions.plan_summary import SummaryLine, is_upgrade_only, list_next_times, summarize_plan
+from automation.functions.plan_summary import (
+    SummaryLine,
+    compare_with_stable,
+    find_replaced_stable,
+    is_upgrade_only,
+    list_next_times,
+    summarize_plan,
+)
 from automation.functions.program import function_args, function_program, history_settings_of, with_url
 from automation.functions.replies import Decision
-from automation.functions.state import FunctionState
+from automation.functions.state import Deployment, FunctionState
 from automation.functions.state_machine import decide
 from automation.jobs.job_runs import max_concurrent_jobs
 from automation.plans.approval_gate_tracker import ApprovalGates
@@ -183,6 +190,7 @@ class PlannedEvent:
         changes = summarize_plan(self.before, self.state, self.final_state, self.plan, self.code, cpu_limit)
         return (
             *changes,
+            *compare_with_stable(self.before, self.final_state, self.stable_code, cpu_limit),
             *list_next_times(self.before, self.final_state, self._now),
             *self._superseded_lines(),
             *self._replay_test_lines(),
@@ -251,16 +259,25 @@ class PlannedEvent:
         if isinstance(event, FunctionPromote) and event.replay_test and replay_test:
             text = replay_test.verdict.text if replay_test.verdict else "the replay test has not finished"
             return [SummaryLine(about="calls", text=text, attention=self.plan.harmed > 0)]
-        is_required = self.request.differing_calls is not None or getattr(event, "tries", False)
+        is_required = self.request.differing_calls is not None or replay_tests.is_requested(
+            event, self.final_state.spec
+        )
         line = SummaryLine(about="calls", text="a replay test runs before the rollout")
         return [line] if is_required and self.supports_replay_test else []
 
     @cached_property
     def code(self) -> CodeChange | None:
         """The code changes relative to the running revision, or None if there are none."""
-        return compare_code(
-            self.before, self.final_state, self.context, self.planner.store, self.planner.settings
-        )
+        return self._compare_code(self.before.deployment)
+
+    @cached_property
+    def stable_code(self) -> CodeChange | None:
+        """The same for the stable revision of an unfinished rollout, if the event takes its traffic."""
+        stable = find_replaced_stable(self.before, self.final_state)
+        return self._compare_code(stable) if stable else None
+
+    def _compare_code(self, old: Deployment | None) -> CodeChange | None:
+        return compare_code(old, self.final_state, self.context, self.planner.store, self.planner.settings)
 
     @property
     def gates(self) -> tuple[str, ...]:
@@ -306,6 +323,7 @@ class PlannedEvent:
             },
             "summary": [line.as_json() for line in self.summary],
             "code": self.code.as_json() if self.code else None,
+            "stable_code": self.stable_code.as_json() if self.stable_code else None,
             "revision_before": revisions[0],
             "revision_after": revisions[1],
             "rollout": describe_rollout(self.final_state.rollout) if self.final_state.rollout else None,

@@ -154,6 +154,8 @@ class Deployment:
         tenant, function = name.split("/")
         metadata = {"namespace": tenant, "name": function}
         self._data = {"metadata": metadata, "spec": {**spec, **code}, "managed_by": "pulumi", **commit}
+        if not self.deploys_folder:
+            self._data["keeps_code"] = True
 
     def plan(self) -> ReplyJson:
         """Return the control plane's plan. It rejects the same settings as the deployment."""

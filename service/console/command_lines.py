@@ -12,7 +12,7 @@ _COMMANDS: Final[Mapping[str, tuple[str, str]]] = {
     "command.function.promote": ("promote", "percent"),
     "command.service.delete": ("delete", ""),
     "command.build.cancel": ("build cancel", "build_id"),
-    "command.build.retry": ("build retry", ""),
+    "command.build.retry": ("build retry", "build_id"),
     "invoke.sync": ("invoke", "payload"),
     "invoke.async": ("invoke --async", "payload"),
 }

@@ -69,6 +69,7 @@ def _is_plain_retry(event: BuildStart) -> bool:
         meta=event.meta,
         function=event.function,
         retry=True,
+        serving=event.serving,
         build_id=event.build_id,
         context_id=event.context_id,
         force=event.force,

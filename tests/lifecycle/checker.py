@@ -152,7 +152,7 @@ class Checker:
         world, target = self.world, command.target
         command = world.select_source(command) if command.has("--from-stage") else command
         event = world.create_event(command)
-        reply = self._send_after_dry_run(event) if self._dry_runs else world.send(event)
+        plan, reply = self._send_after_dry_run(event) if self._dry_runs else (None, world.send(event))
         if self.model.accepts(command):
             expect(f"{command.name} is accepted", _error_of(reply), None)
         else:
@@ -163,9 +163,14 @@ class Checker:
         if reply.status == "parked":
             self._pending[target] = _Pending(command, event, reply.fields["plan_id"])
             return
-        history, is_pending = self.model.functions[target].history, bool(world.describe(target)["parked"])
-        revisions = len(history)
+        function, is_pending = self.model.functions[target], bool(world.describe(target)["parked"])
+        history, revisions = function.history, len(function.history)
+        serving = {each.spec.code for each in (function.stable, function.newest) if each}
         self._apply(command)
+        if plan and _moves_traffic(command, function, revisions):
+            shown = sum(line["about"] == "code" for line in plan.fields["summary"])
+            replaced = serving - {function.requested_code}
+            expect("a plan compares the code with all that it replaces", shown >= len(replaced), True)
         if self.model.environment.gate == "changes":
             expect("a gate holds every new revision", len(history), revisions)
         if command.name in ("restart", "rotate"):
@@ -187,7 +192,7 @@ class Checker:
             expect("a dry run predicts the reply", predicted, reply.status)
             if not plan.fields["changes"] and reply.status != "held":
                 expect("a dry run predicts changes", world.read_objects() == objects, True)
-        return reply
+        return plan, reply
 
     def _apply(self, command):
         function = self.model.functions[command.target]
@@ -328,6 +333,16 @@ class Checker:
         number, default = described["rollback_revision"], function.default_target
         suggested = function.history[number - 1].spec.pod if number else {}
         expect_settings("the suggested rollback", suggested, default.spec.pod if default else {})
+
+
+def _moves_traffic(command, function, earlier_revisions):
+    """Whether a command that has been applied gives its code traffic, now or after its build and its test."""
+    if command.name == "promote":
+        return not function.steps
+    if command.name in ("deploy", "retry", "rebuild") and function.is_building:
+        return True
+    is_restart = command.name in ("restart", "rotate")
+    return len(function.history) > earlier_revisions and not (is_restart or function.is_building)
 
 
 def _error_of(reply):

@@ -11,7 +11,7 @@ A command is a name followed by words:
     @staging        Another function of the same tenant: `@other`, or the stages `@staging` and `@preview`.
 
 Settings in capitals are environment variables. The others are `max`, `runtime`, `handler`, `cron`, `jobs`,
-`secret`, `rollout=timed`, and `http`, which is `internal`, `public` or `token`.
+`secret`, `rollout=timed`, `test` for `replayTest`, and `http`, which is `internal`, `public` or `token`.
 
 Some code, and some values of variables, have an effect:
 
@@ -27,6 +27,7 @@ Most commands are those of the CLI. These are not:
 
     configure       Deploys settings without code.
     promote-trial   Rolls out a change that its replay test has blocked. `discard` discards it.
+    rebuild         Builds the code that serves again.
     restore         Rolls back a deleted function.
     retry           Retries the last build. `cancel` cancels it.
     rotate          Changes the function's Secret and restarts the function, as `secret set` does.

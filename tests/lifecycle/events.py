@@ -26,7 +26,7 @@ _TYPES = {
     **dict.fromkeys(("rollback", "discard", "restore"), "function.rollback"),
     **dict.fromkeys(("restart", "rotate"), "function.deploy"),
     "cancel": "build.cancel",
-    "retry": "build.retry",
+    **dict.fromkeys(("retry", "rebuild"), "build.retry"),
     "delete": "service.delete",
 }
 _HANDLERS = "".join(f"def {name}(event):\n    return 1\n" for name in ("handler", "other", "third"))
@@ -59,6 +59,8 @@ def _create_data(command, described):
             return _create_deployment(command)
         case "restart" | "rotate":
             return {"restart": True}
+        case "rebuild":
+            return {"serving": True}
         case "promote":
             return {"percent": int(command.argument or 100)}
         case "promote-trial":
@@ -113,6 +115,8 @@ def _create_spec(settings, function):
                 spec["scaling"] = {"maxReplicas": int(value)}
             case "cron":
                 spec["schedules"] = [{"name": "hourly", "schedule": "0 * * * *"}]
+            case "test":
+                spec["try"] = True
             case "jobs":
                 spec["jobs"] = {"timeoutSeconds": int(value)}
             case "rollout":

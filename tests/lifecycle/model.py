@@ -18,10 +18,10 @@ CLOSED, AUTHENTICATED, ANONYMOUS = range(3)
 """Who may use a public address, from nobody to everybody."""
 
 _DEFAULTS = {"runtime": "3.14", "handler": "handler", "max": "10"}
-_FUNCTION_WIDE = ("cron", "jobs", "rollout")
+_FUNCTION_WIDE = ("cron", "jobs", "rollout", "test")
 """Settings that apply without a new revision (schedules.md, approvals.md)."""
 _HISTORY_LIMIT = 10
-_REJECTED_IF_SUSPENDED = ("deploy", "configure", "retry", "rollback", "discard", "restore")
+_REJECTED_IF_SUSPENDED = ("deploy", "configure", "retry", "rebuild", "rollback", "discard", "restore")
 """The deployments and rollbacks (tenants.md)."""
 
 
@@ -115,6 +115,7 @@ class Change:
     tested_against: Spec | None = None
     is_release: bool = False
     is_promoted: bool = False
+    is_rebuild: bool = False
 
 
 @dataclass(eq=False)
@@ -242,6 +243,29 @@ class Function:
         return self.last_release.place == self.newest.place and not is_changing
 
     @property
+    def requested_code(self):
+        """The code that gets the traffic if all that is in progress succeeds."""
+        latest = (self.is_building and self._build) or self.testing or self.blocked or self.newest
+        return latest.spec.code
+
+    def rejects_unnamed_code(self, command):
+        """rollouts.md: a change that names no code cannot give a canary's code more traffic."""
+        if command.name == "rebuild":  # builds.md: it needs the code of the only revision that serves.
+            return self.stable.place != self.newest.place or self.newest.spec.is_prebuilt
+        if command.name != "configure" or not self.steps:
+            return False
+        change = _request(self._running_spec, command)
+        return change.spec.pod != self.newest.spec.pod or self._needs_revision(change)
+
+    def rejects_test_setting(self, command):
+        """replay-tests.md: a web function cannot have `replayTest`."""
+        if command.name not in ("deploy", "configure"):
+            return False
+        bases = [self.select_base()] if command.name == "deploy" else [self._running_spec]
+        bases += [self._build.spec] if self.is_building and command.name == "configure" else []
+        return any({"http", "test"} <= base.after(command).settings.keys() for base in bases)
+
+    @property
     def _running_spec(self):
         """public-functions.md: a withdrawn address stays closed, whatever becomes of the change."""
         return self.newest.spec.limited_to(CLOSED) if self._is_withdrawn else self.newest.spec
@@ -297,6 +321,11 @@ class Function:
         """builds.md: a retry has the settings of the build that it repeats."""
         self._accept(self._build)
 
+    def _rebuild(self, _):
+        """builds.md: a rebuild has the code and the settings that serve."""
+        spec = self._running_spec
+        self._accept(Change(spec, needs_test="test" in spec.settings, is_rebuild=True))
+
     def _accept(self, change):
         spec = change.spec
         self.testing = self.blocked = self._deleted = None  # replay-tests.md: "or deploy again"
@@ -305,7 +334,8 @@ class Function:
         self._note_access(spec)
         # deployments.md: a change that affects only the configuration needs no build.
         has_image = spec.is_prebuilt or change.is_promoted
-        self.is_building = not (has_image or (self.newest and spec.image == self.newest.spec.image))
+        is_built = has_image or (self.newest and spec.image == self.newest.spec.image)
+        self.is_building = change.is_rebuild or not is_built
         self._build = change if self.is_building else None
         if not self.is_building:
             self._submit(change)
@@ -418,7 +448,8 @@ class Function:
         """replay-tests.md: `--try` and a gate on responses test a change of code or variables."""
         spec, serving = change.spec, self.stable or self.newest
         is_tested = serving and (change.needs_test or self._environment.gate == "responses")
-        if self.newest and spec.pod == self.newest.spec.pod and not self._needs_revision(change):
+        is_same = self.newest and spec.pod == self.newest.spec.pod and not change.is_rebuild
+        if is_same and not self._needs_revision(change):
             self.newest.spec, self._is_withdrawn = spec, False
             self._configure_build(change)
         elif not is_tested or _select_tested(serving.spec.pod) == _select_tested(spec.pod):
@@ -504,7 +535,8 @@ class Function:
 def _request(base, command):
     steps = CANARY_STEPS if command.has("--canary") else ()
     options = {"is_release": command.has("--release"), "is_promoted": command.has("--from-stage")}
-    return Change(base.after(command), steps, command.has("--try"), **options)
+    spec = base.after(command)
+    return Change(spec, steps, command.has("--try") or "test" in spec.settings, **options)
 
 
 def _configuration(revision):
@@ -541,6 +573,8 @@ class Model:
         """Whether the platform must accept a command that its function allows."""
         function = self.functions[command.target]
         if self.environment.is_suspended and command.name in _REJECTED_IF_SUSPENDED:
+            return False
+        if function.rejects_unnamed_code(command) or function.rejects_test_setting(command):
             return False
         if command.name == "rollback" and command.has("--release"):
             if not (function.runs_last_release and function.last_release.before_release):

@@ -47,7 +47,31 @@ SEQUENCES = {
         "deploy v1; deploy flaky --B=1 --canary; configure --A=3; retry",
         "deploy v1; deploy v2 --B=1 --no-wait; cancel; restart; retry",
     ),
+    "a stored replay test applies to later changes": (
+        "deploy v1 file:test=1; configure --B=wrong; configure --B=1",
+        "deploy v1; configure --test=1; deploy wrong; deploy wrong --B=1; promote-trial",
+        "deploy wrong; deploy v2; configure --test=1; rollback; restart",
+    ),
+    "a function that cannot be tested rejects that setting": (
+        "deploy v1 file:test=1 file:http=internal",
+        "deploy v1 --test=1; deploy v2 file:http=public",
+    ),
+    "a rebuild has the code that serves": (
+        "deploy v1; deploy v2; rollback; rebuild",
+        "deploy v1 --A=3; deploy broken --B=1; rebuild",
+        "deploy v1 --test=1; deploy wrong; rebuild",
+        "deploy v1 --image; rebuild",
+    ),
     # Traffic
+    "a change without code leaves a canary alone": (
+        "deploy v1; deploy v2 --canary; configure --B=1; promote --all; configure --B=1",
+        "deploy v1; deploy v2 --canary --no-wait; configure --B=1; rebuild; rollback; configure --B=1",
+        "deploy v1; deploy v2 --canary; configure --cron=1; restart",
+    ),
+    "a plan compares with the stable revision too": (
+        "deploy v1; deploy v2 --canary; deploy v2 --B=1",
+        "deploy v1; deploy v2 --canary; deploy v3",
+    ),
     "a replaced canary gains no traffic": (
         "deploy v1; deploy v2 --canary; deploy v3",
         "deploy v1; deploy v2 --canary; deploy v2 --canary --max=5 --no-wait; promote 50",

@@ -37,6 +37,7 @@ def parse_configuration(spec: Fields) -> Configuration:
         on=subscriptions(spec),
         answers=returned_event_types(spec),
         calls=history_settings(spec),
+        replay_test=spec.flag("try") if spec.has("try") else None,
         connections=_connections(spec),
         durable=durable_limits(spec),
         **http_settings(spec),

@@ -26,7 +26,7 @@ STEPS = PAUSES.after(image())
 """Revision 4 gets 10 %, 50 % and all, a minute each, and has to be ready within 300 s."""
 WAITS = Function(healthy_state(RolloutPolicy(steps=(20,)))).after(image(), ready(5))
 WATCHED, WATCHED_CANARY = (HEALTHY.after(image(), ready(5), policy=one) for one in (WATCHING, IN_STEPS))
-ANOTHER, CONFIGURE = image("registry.test/another:1"), scenarios.configure(min_scale=1)
+ANOTHER = image("registry.test/another:1")
 ONCE, RETRIED = code("v8", canary=(20,)), [scenarios.failed(), scenarios.start(retry=True)]
 
 
@@ -94,7 +94,7 @@ def test_inconclusive_observation_changes_nothing(before, seen):
     (own_limit(5), calls(20, 2), "2 of 20 calls failed, more than 5 %"),
     (own_limit(40, min_calls=50), calls(100, 41), "41 of 100 calls failed, more than 40 %"),
     (STEPS, scenarios.starting(300, message="no image"), "the revision was not ready within 300 s: no image"),
-    (STEPS.after(ready(5), CONFIGURE), crashing(60), "exit code 1"),
+    (STEPS.after(ready(5), ANOTHER), crashing(60), "exit code 1"),
     (PLAIN, crashing(40, since=10), "exit code 1"),
 )
 def test_failed_revision_rolls_back_to_stable(before, seen, why):
@@ -254,7 +254,7 @@ def test_healthy_revisions_survive_unreliable_observations(happenings, policy):
         try:
             function = function.after(twice[0], policy=policy)
         except InvalidEvent:
-            assert what == "rollback"
+            assert what == "rollback" or (what == "configure" and function.state.has_canary)
             continue
         state = function.state
         assert not twice[1] or function.after(twice[1], policy=policy).state == state

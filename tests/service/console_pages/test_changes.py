@@ -99,7 +99,7 @@ async def test_retries_and_cancels_build(author, hello):
     cancel = await confirm(author, build := await confirm(author, retry))
     await confirm(author, cancel)
 
-    assert_shows(retry, "kn-lambda build retry acme/hello")
+    assert_shows(retry, f"kn-lambda build retry {started.fields['build_id']}")
     assert_shows(cancel, "kn-lambda build cancel")
     assert "cancelled" in page_text(await author.get(build.url.path))
 
