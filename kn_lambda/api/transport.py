@@ -35,6 +35,7 @@ from kn_lambda.errors import CommandError, Exit, UnreachableError
 
 CLOUDEVENT_MEDIA_TYPE: Final = "application/cloudevents+json"
 SOURCE: Final = "kn-lambda"
+_COMMAND_TYPE_PREFIX: Final = "io.knative.lambda.command."
 SYNC_INVOKE_TYPE: Final = "io.knative.lambda.invoke.sync"
 """Type of the event whose response comes from the function itself."""
 RECORD_ONLY: Final = {"live_status": "false"}
@@ -126,6 +127,20 @@ class Transport:
             accept=accept,
             repeatable=event["type"] != SYNC_INVOKE_TYPE,
         )
+
+    def send_command(
+        self,
+        kind: str,
+        name: str,
+        data: Any,
+        *,
+        id: str = "",
+        accept: tuple[int, ...] = (),
+        **extensions: object,
+    ) -> Response:
+        """Send a command such as `service.delete` to a function. Raises CommandError."""
+        event = build_event(_COMMAND_TYPE_PREFIX + kind, data, id=id, subject=name, **extensions)
+        return self.send(event, accept=accept)
 
     def stream_events(self, path: str, **query: object) -> Iterator[tuple[str, str, str]]:
         """Yield name, data and id of each event of a stream. An interrupted stream is resumed.
@@ -266,14 +281,17 @@ class _StreamUnavailable(Exception):
 def build_event(
     kind: str, data: Any, *, id: str = "", subject: str = "", **extensions: object
 ) -> dict[str, Any]:
-    """Return a structured event with the current time. If `data` is `...`, it has none."""
+    """Return a structured event. If `data` is `...`, it has none.
+
+    A command has no time, because with a slow clock it would be skipped as outdated.
+    """
     return {
         "specversion": "1.0",
         "id": id or str(uuid.uuid4()),
         "source": SOURCE,
         "type": kind,
         **({"subject": subject} if subject else {}),
-        "time": datetime.now(UTC).isoformat(),
+        **({} if kind.startswith(_COMMAND_TYPE_PREFIX) else {"time": datetime.now(UTC).isoformat()}),
         "datacontenttype": "application/json",
         **{name: value for name, value in extensions.items() if value},
         **({} if data is ... else {"data": data}),

@@ -28,9 +28,8 @@ from kn_lambda.api.rejections import raise_if_fatal
 from kn_lambda.api.responses import Response
 from kn_lambda.api.sbom import PackageQuery, fetch_sbom
 from kn_lambda.api.targets import announce_targets
-from kn_lambda.api.transport import build_event, function_path
+from kn_lambda.api.transport import function_path
 from kn_lambda.deployments import rollout
-from kn_lambda.deployments.plans import COMMAND_TYPE_PREFIX
 from kn_lambda.deployments.upgrade_outcomes import (
     EVENT_ID_PREFIX,
     Outcome,
@@ -279,7 +278,7 @@ class _FleetUpgrade:
 
     def _send(self, member: _Member, *, dry_run: bool) -> Outcome:
         """Send a function's upgrade, with a replay test if one is possible."""
-        response = self._service.send(self._create_event(member, dry_run=dry_run), accept=_REJECTIONS)
+        response = self._request_upgrade(member, dry_run=dry_run)
         if response.status not in _REJECTIONS:
             return self._read_reply(member, response.parse(ReplyJson))
         if response.status == HTTPStatus.INTERNAL_SERVER_ERROR:
@@ -297,7 +296,7 @@ class _FleetUpgrade:
         member.is_tested = False
         return self._send(member, dry_run=dry_run)
 
-    def _create_event(self, member: _Member, *, dry_run: bool) -> dict[str, Any]:
+    def _request_upgrade(self, member: _Member, *, dry_run: bool) -> Response:
         """Two runs that see the same function send the same event, so it is built once."""
         args, function = self._args, member.function
         language, version = split_runtime(args.to)
@@ -313,11 +312,12 @@ class _FleetUpgrade:
         }
         last_build = function["build"]["build_id"] if function["build"] else ""
         basis = naming.digest(args.to, str(function["revision"]), str(function["desired_at"]), last_build)
-        return build_event(
-            f"{COMMAND_TYPE_PREFIX}service.update",
+        return self._service.send_command(
+            "service.update",
+            member.name,
             {"spec": spec, **({"reason": args.reason} if args.reason else {})},
             id=f"{EVENT_ID_PREFIX}{uuid.uuid4() if args.retry else f'{naming.digest(member.name)}{basis}'}",
-            subject=member.name,
+            accept=_REJECTIONS,
             dryrun=dry_run,
         )
 

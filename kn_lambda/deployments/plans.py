@@ -8,17 +8,13 @@ from typing import Any, Final
 
 from automation.api_types.plans import Effect, ReplyJson
 from kn_lambda.api.client import Service
-from kn_lambda.api.transport import build_event
 from kn_lambda.config.local_platforms import LOCAL, REVIEWER
-from kn_lambda.errors import CommandError, Exit
+from kn_lambda.errors import Exit
 from kn_lambda.terminal.function_labels import label_functions
 from kn_lambda.terminal.output import Output, sanitize
 
-COMMAND_TYPE_PREFIX: Final = "io.knative.lambda.command."
 _LABELS: Final = {"rights": "permissions", "calls": "invocations", "back to": "rollback"}
 """Display labels for plan lines, where they differ from the `about` value in JSON output."""
-_OVERTAKEN: Final = "a newer event ("
-"""Only the message shows that an event was skipped because of its time."""
 _MIN_WIDTH: Final = 40
 """Minimum text width, even on a narrower terminal."""
 
@@ -26,20 +22,8 @@ _MIN_WIDTH: Final = 40
 def send_change(service: Service, kind: str, data: Any, args: Namespace, name: str = "") -> ReplyJson:
     """Send a command and return its reply, or its plan with `--dry-run`. Raises CommandError."""
     payload = data if not args.reason else {**data, "reason": args.reason}
-    cloud_event = build_event(
-        COMMAND_TYPE_PREFIX + kind,
-        payload,
-        id=args.id,
-        subject=name,
-        dryrun=args.plan or None,
-        planid=args.plan_id or None,
-    )
-    reply = service.send(cloud_event).parse(ReplyJson)
-    outcome = reply.get("reply", reply)
-    if outcome["status"] == "skipped" and _OVERTAKEN in outcome["message"]:
-        hint = "repeat the command; if that does not help, correct this machine's clock"
-        raise CommandError(f"nothing was changed: {outcome['message']}", hint=hint)
-    return reply
+    response = service.send_command(kind, name, payload, id=args.id, dryrun=args.plan, planid=args.plan_id)
+    return response.parse(ReplyJson)
 
 
 def find_effect(plan: ReplyJson) -> Effect:

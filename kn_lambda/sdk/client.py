@@ -6,6 +6,7 @@ import json
 import math
 import os
 import re
+import uuid
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -15,7 +16,6 @@ from urllib.parse import unquote
 
 from kn_lambda.api.responses import Response
 from kn_lambda.api.transport import (
-    CLOUDEVENT_MEDIA_TYPE,
     RECORD_ONLY,
     SOURCE,
     TIMEOUT_SECONDS,
@@ -401,11 +401,10 @@ class Client(SupportMethods):
 
     def _send_command(self, command: str, function: str, data: Mapping[str, Any]) -> dict[str, Any]:
         """Send a command. The control plane recognizes a retry by the event's ID."""
-        event = build_event(f"io.knative.lambda.command.{command}", data, subject=function)
-        del event["time"]  # With a slow clock, the command would be skipped as outdated.
-        reply = self._request("POST", "/events", event).json()
+        event_id, document = str(uuid.uuid4()), json.loads(encode_json(data))
+        reply = self._transport.send_command(command, function, document, id=event_id).json()
         if reply["status"] == "parked":
-            raise Pending(f"The change is pending approval: {reply['plan_id']}", id=event["id"])
+            raise Pending(f"The change is pending approval: {reply['plan_id']}", id=event_id)
         return reply
 
     @translate_errors()
@@ -429,7 +428,7 @@ class Client(SupportMethods):
 
     def _request(self, method: str, path: str, body: Any, *, repeatable: bool = True) -> Response:
         content = encode_json(body)
-        headers = {"Content-Type": CLOUDEVENT_MEDIA_TYPE if path == "/events" else "application/json"}
+        headers = {"Content-Type": "application/json"}
         return self._transport.request(method, path, content, headers=headers, repeatable=repeatable)
 
 

@@ -238,10 +238,16 @@ async def test_name_flag_does_not_move_to_another_tenant(world, app):
     await world.kn("deploy one --name acme/x --no-wait")
 
 
-@pytest.mark.parametrize("line", ["deploy .", "deploy one", "rollback one 1"])
-async def test_change_from_a_slow_clock_fails(line, world):
+@pytest.mark.parametrize("line", ["deploy .", "deploy one", "rollback one 1", "delete one --yes"])
+async def test_change_from_a_slow_clock_is_applied(line, world, app):
     await world.deploy_all()
     world.clock.forward(days=100 * 365)
     world.specify(function=world.state("acme/one").function, has_source=False)
+    before = world.state("acme/one")
+    world.clock.forward(seconds=5)
+    write_files(app, {"one/handler.py": handler(7)})
 
-    assert "correct this machine's clock" in (await world.kn(line, Exit.FAILED)).err
+    await world.kn(line if line.startswith("delete") else f"{line} --no-wait")
+
+    after = world.state("acme/one")
+    assert after.is_gone if line.startswith("delete") else after.desired_at > before.desired_at
