@@ -10,7 +10,7 @@ from doctor.cluster import Cluster
 from engine.cli.deploy_commands import Deployment
 from engine.cli.display.rows import Board
 from engine.cli.display.views import View
-from engine.cli.exit_codes import CliError, Declined, Exit
+from engine.cli.exit_codes import CliError, Exit, Unfinished
 from engine.cli.session import Session
 from installer.pod_watcher import PodWatcher
 from installer.preflight import check_cluster
@@ -62,7 +62,5 @@ def _run(session: Session, args: argparse.Namespace, cluster: Cluster, overrides
 def _advising_to_repeat() -> Iterator[None]:
     try:
         yield
-    except CliError as error:
-        if isinstance(error, Declined) or not str(error).startswith("update "):
-            raise
+    except Unfinished as error:
         raise CliError(f"{error}; run the command again to continue", error.code) from error

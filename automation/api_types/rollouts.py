@@ -22,7 +22,9 @@ class RolloutJson(TypedDict):
     ready_at: str | None
     failures: FailureLimitJson | None
     failure: str | None
+    failure_kind: NotRequired[str]
     waits: NotRequired[str]
+    waits_kind: NotRequired[str]
 
 
 class AbortedRolloutJson(TypedDict):
@@ -31,6 +33,7 @@ class AbortedRolloutJson(TypedDict):
     revision: int
     restored: int
     failure: str
+    failure_kind: NotRequired[str]
 
 
 class VerdictJson(TypedDict):
@@ -38,6 +41,7 @@ class VerdictJson(TypedDict):
 
     text: str
     calls: dict[str, int]
+    failure_kind: NotRequired[str]
 
 
 class ReplayedInvocationJson(TypedDict):

@@ -76,7 +76,8 @@ async def send_callback(
         await sink.send_async(request)
     except (EventRejected, DependencyUnavailable) as error:
         status = error.response_status if isinstance(error, ErrorResponse) else None
-        message = describe_refusal(RefusedOutcome(str(function or ""), status), f"{receiver}: {error}")
+        refusal = RefusedOutcome(str(function or ""), status)
+        message = describe_refusal(refusal, f"{receiver}: {error}")
         if status == HTTPStatus.GONE or (receiver is Receiver.SCHEDULER and isinstance(error, EventRejected)):
-            raise InvalidEvent(message) from error
-        raise CallbackFailed(message, receiver, status) from error
+            raise InvalidEvent(message).with_fields(callback=refusal._asdict()) from error
+        raise CallbackFailed(message, receiver, status).with_fields(callback=refusal._asdict()) from error

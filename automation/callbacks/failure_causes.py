@@ -11,7 +11,6 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from automation.dead_letters.causes import INTERRUPTED, describe_status
 from automation.errors import PlatformError
 from automation.events.model import FunctionId, Notice, Outcome
 from automation.functions.pod_status import ProcessExit
@@ -25,7 +24,6 @@ _EXIT_WINDOW: Final = datetime.timedelta(seconds=8)
 """How far an exit may be from its outcome. The kubelet reports an eviction once all containers have ended."""
 _MAX_WAITING: Final = 10
 """Outcomes that may wait for an exit at a time. They hold slots that all tenants share."""
-_UNANSWERED: Final = (describe_status(503), describe_status(504))
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -48,13 +46,13 @@ class FailureCauses:
             return outcome
         message, separator, addition = outcome.error.partition("; ")
         if (
-            message in _UNANSWERED
+            outcome.gateway_status in (503, 504)
             and (shortage := self.capacity.find(function))
             and not shortage.has_instance
         ):
             message = f"the function is {shortage.message}"
             outcome = replace(outcome, code="SYSTEM_ERROR")
-        elif message == INTERRUPTED and notice.meta.is_from_broker:
+        elif outcome.gateway_status == 502 and notice.meta.is_from_broker:
             with contextlib.suppress(PlatformError):  # The scheduler's callbacks need no storage.
                 if crash := await self._record_crash(await self.get_state(function), notice, outcome):
                     message, outcome = crash.interruption, replace(outcome, knative_revision=crash.revision)

@@ -8,7 +8,7 @@ from typing import Final
 
 from automation.concurrency import large_payloads
 from automation.consumer.http_client import TOO_LARGE, HttpResponse
-from automation.dead_letters.causes import describe_status, is_retryable_status
+from automation.dead_letters.causes import describe_status, is_retryable_status, read_gateway_field
 from automation.errors import InvalidEvent
 from automation.events import untrusted_json
 from automation.events.field_readers import header_attributes
@@ -126,10 +126,11 @@ def forbid_retries(response: HttpResponse) -> HttpResponse:
         "code": "TIMEOUT_ERROR" if response.status == 504 else "RUNTIME_ERROR",
         "message": describe_status(response.status),
     }
-    return _build_permanent_failure(error or fallback, **read_revision_field(text))
+    gateway = {} if error else read_gateway_field(response.status, "")
+    return _build_permanent_failure(error or fallback, **gateway, **read_revision_field(text))
 
 
-def _build_permanent_failure(error: object, **fields: str) -> HttpResponse:
+def _build_permanent_failure(error: object, **fields: object) -> HttpResponse:
     body = json.dumps({**fields, "error": error}).encode()
     return HttpResponse(422, {"content-type": "application/json"}, body)
 

@@ -96,7 +96,7 @@ class OutcomeDeliveries:
         try:
             await self._backend.send(callback.request, callback.function)
         except PlatformError as error:
-            document = {"error_type": error.error_type, "error": error.message}
+            document = {**error.fields, "error_type": error.error_type, "error": error.message}
             return HttpResponse(error.status, {}, json.dumps(document).encode())
         return None
 

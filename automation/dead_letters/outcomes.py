@@ -74,6 +74,7 @@ def build_outcome(
     ids = InvocationIds.read(function, info.attributes)
     # The IDs are in the data, because the receiver's URL does not always tell the function's Kubernetes name.
     fields = {**context, **read_revision_field(response), **vars(function)}
+    fields |= causes.read_gateway_field(status, response)
     outcome = build_failure(ids, error, now, will_replay=will_replay, **fields)
     return _mark_discarded(outcome) if is_discarded else outcome
 
@@ -113,7 +114,8 @@ def build_blocking_outcome(
 
     `final_event` is that event if no attempt follows. A scheduler takes the first result for the final one.
     """
-    fields = read_revision_field(response[:_ERROR_BYTES].decode(errors="replace")) | vars(ids.function)
+    text = response[:_ERROR_BYTES].decode(errors="replace")
+    fields = read_revision_field(text) | vars(ids.function) | causes.read_gateway_field(status, text)
     fields |= _read_context(final_event) if final_event else {}
     return build_failure(ids, describe_error(status, response), now, will_replay=not final_event, **fields)
 

@@ -551,6 +551,8 @@ class Outcome:
     """The status of the result, or None if the handler has not returned one."""
     is_binary: bool = False
     """Whether the result is the base64 of bytes."""
+    gateway_status: int | None = None
+    """The status of a proxy that has responded in place of the function."""
 
 
 @dataclass(frozen=True, kw_only=True)

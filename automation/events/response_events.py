@@ -43,6 +43,7 @@ def _read_outcome(context: ParseContext, *, succeeded: bool) -> Outcome:
         decoding_error=decoded.reason if isinstance(decoded, UnreadableValue) else "",
         status_code=status if type(status := returned.get("statusCode")) is int else None,
         is_binary=result.get("isBase64Encoded") is True and isinstance(body, str),
+        gateway_status=status if type(status := response.get("gatewayStatus")) is int else None,
     )
 
 

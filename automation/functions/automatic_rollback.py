@@ -1,15 +1,13 @@
 """Decides when a new revision is rolled back: it keeps failing, is late, or fails too many invocations."""
 
 import datetime
+from dataclasses import replace
 from typing import Final
 
 from automation.events.configuration import FailureLimit, RolloutPolicy
+from automation.functions.failure_kinds import FailureKind
 from automation.functions.inputs import RolloutObserved
-from automation.functions.state import (
-    TOO_MANY_FAILED_CALLS,
-    Deployment,
-    Rollout,
-)
+from automation.functions.state import Deployment, Rollout
 
 FAILURE_GRACE: Final = datetime.timedelta(seconds=30)
 """How long Knative must report a revision as failed before it is rolled back.
@@ -55,10 +53,18 @@ def is_overdue(rollout: Rollout, now: datetime.datetime) -> bool:
     return rollout.step_at is None and now - rollout.began_at >= limit
 
 
-def keep_diagnosis(rollout: Rollout, reason: str, observation: RolloutObserved) -> str:
-    """Return the failure to record. Once the pod is gone, Knative has only the end of its log, or nothing."""
-    is_explained = observation.is_diagnosed or observation.cut_off or observation.unprotected
-    return reason if is_explained or observation.ready else rollout.failure or reason
+def classify_failure(rollout: Rollout, observation: RolloutObserved) -> FailureKind:
+    """Return the kind of what `rollback_reason` returns."""
+    return FailureKind.FAILED_INVOCATIONS if _failure_rate_reason(rollout, observation) else observation.kind
+
+
+def record_failure(rollout: Rollout, reason: str, observation: RolloutObserved) -> Rollout:
+    """Keep an earlier diagnosis. Once the pod is gone, Knative has only the end of its log, or nothing."""
+    kind = classify_failure(rollout, observation)
+    is_explained = observation.is_diagnosed or observation.cut_off or kind is FailureKind.UNPROTECTED
+    if rollout.failure and not (is_explained or observation.ready):
+        return rollout
+    return replace(rollout, failure=reason, failure_kind=kind)
 
 
 def _failure_rate_reason(rollout: Rollout, observation: RolloutObserved) -> str:
@@ -68,7 +74,7 @@ def _failure_rate_reason(rollout: Rollout, observation: RolloutObserved) -> str:
         return ""
     if observation.failed_calls * 100 <= limit.percent * observation.calls:
         return ""
-    return f"{observation.failed_calls} of {observation.calls} {TOO_MANY_FAILED_CALLS} {limit.percent} %"
+    return f"{observation.failed_calls} of {observation.calls} calls failed, more than {limit.percent} %"
 
 
 def watched_until(rollout: Rollout) -> datetime.datetime | None:

@@ -23,7 +23,8 @@ def find_shortage(pods: Iterable[Json] = (), rejection: str = "") -> Shortage | 
     """Return what a revision lacks, from its pods and from Knative's message about a rejected pod."""
     if reason := next(filter(None, map(unschedulable_reason, pods)), ""):
         return Shortage(reason)
-    return Shortage(QUOTA_FULL, quota) if (quota := find_exceeded_quota(rejection)) else None
+    quota = find_exceeded_quota(rejection.partition("Container failed with: ")[0])  # The rest is its log.
+    return Shortage(QUOTA_FULL, quota) if quota else None
 
 
 def read_revision_shortage(revision: Json) -> Shortage | None:

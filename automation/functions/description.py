@@ -87,7 +87,12 @@ def describe_aborted_rollout(state: FunctionState) -> AbortedRolloutJson | None:
     failed, running = state.aborted_deployment, state.deployment
     if failed is None or running is None:
         return None
-    return {"revision": failed.number, "restored": state.original_number(running), "failure": failed.failure}
+    return {
+        "revision": failed.number,
+        "restored": state.original_number(running),
+        "failure": failed.failure,
+        "failure_kind": failed.failure_kind,
+    }
 
 
 def _build(build: Build, state: FunctionState) -> LatestBuildJson:
@@ -165,7 +170,7 @@ def describe_commit(commit: Commit) -> CommitJson:
 
 def describe_rollout(rollout: Rollout) -> RolloutJson:
     """Return the progress of the newest deployment."""
-    return {
+    progress: RolloutJson = {
         "percent": rollout.percent,
         "steps": list(rollout.steps),
         "pause_seconds": rollout.policy.pause_seconds,
@@ -175,6 +180,7 @@ def describe_rollout(rollout: Rollout) -> RolloutJson:
         "failures": _describe_failure_limit(rollout.policy.failures) if rollout.policy.failures else None,
         "failure": rollout.failure or None,
     }
+    return {**progress, "failure_kind": rollout.failure_kind} if rollout.failure else progress
 
 
 def _describe_failure_limit(limit: FailureLimit) -> FailureLimitJson:

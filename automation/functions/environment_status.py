@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from automation.api_types.status import LaggingFunctionJson
 from automation.functions import texts, time_texts
@@ -13,6 +13,9 @@ from automation.functions.remedies import trigger_remedies
 from automation.functions.shortages import Shortage, fleet_shortage_conditions
 from automation.functions.waiting_outcomes import WaitingOutcomes, waiting_outcome_conditions
 from components.manifests import storage_volume
+
+if TYPE_CHECKING:  # The CLI cannot import it.
+    from automation.functions.trigger_status import DeliveryProblem
 
 _DEPENDENCY_NAMES: Final = {
     "storage": "The code storage",
@@ -51,7 +54,7 @@ class EnvironmentObservations:
     broker: str = ""
     """Why the Broker does not accept events."""
     waiting_outcomes: WaitingOutcomes = field(default_factory=WaitingOutcomes)
-    unready_triggers: Sequence[str] = ()
+    unready_triggers: Sequence["DeliveryProblem"] = ()
     """What is wrong with each of the platform's own Triggers that is missing or not ready."""
     stalled_seconds: float = 0.0
     """For how long the consumer has made no progress while events wait."""
@@ -110,8 +113,8 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
             Condition(
                 reason=Reason.UNDELIVERED,
                 title="The Broker is dropping events",
-                cause="\n".join(observed.unready_triggers),
-                remedies=trigger_remedies(observed.unready_triggers[0], doctor[0]),
+                cause="\n".join(problem.why for problem in observed.unready_triggers),
+                remedies=trigger_remedies(doctor[0], is_missing=observed.unready_triggers[0].is_missing),
             )
         ]
     if observed.stalled_seconds > _STALLED_SECONDS:

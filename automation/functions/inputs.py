@@ -18,6 +18,7 @@ from automation.events.model import (
 from automation.events.scan_policy import ALLOW_ALL, Finding
 from automation.functions.build_queue import BuildQueue
 from automation.functions.drift import DriftedResource
+from automation.functions.failure_kinds import FailureKind
 from automation.functions.replay_verdicts import Verdict
 from automation.functions.state import (
     Build,
@@ -193,10 +194,10 @@ class RolloutObserved:
     blocked: BlockedRoute | None = None
     lacks_capacity: bool = False
     """Whether the revision, or the one that blocks the Route, only waits for capacity."""
-    unprotected: bool = False
-    """Whether it has failed the probe of its public address."""
     message: str = ""
     """Message from Knative about a revision that is not ready."""
+    kind: FailureKind = field(default=FailureKind.OTHER, compare=False)
+    """The kind of `message`."""
     is_diagnosed: bool = field(default=False, compare=False)
     """Whether the message was derived from a failed pod instead."""
     at: datetime.datetime | None = None

@@ -1,13 +1,23 @@
-"""Rewrites the texts that release 0.2.0 stored in records. Its pending plans can quote event data."""
+"""Interprets the texts that earlier releases stored in records.
+
+Up to 0.7.0, a failure had no kind. The pending plans of 0.2.0 can quote event data.
+"""
 
 import re
 from typing import Any, Final
 
-from automation.functions.error_texts import NOT_RUN_PREFIX
-from automation.functions.replay_verdicts import summarize, summarize_failure
+from automation.functions import failure_kinds
+from automation.functions.failure_kinds import FailureKind
+from automation.functions.replay_verdicts import Verdict, summarize
 from monitor.trial.comparison import DIFFERS, FAILS, UNJUDGED
 
-_OLD_NOT_RUN_PREFIX: Final = "the trial could not be made: "
+_NOT_RUN: Final = re.compile("the (?:trial could not be made|replay test could not run): (.*)", re.DOTALL)
+_FAILURE: Final = re.compile(
+    r"(?:the revision was not ready within \d+ s: )?(?:(?P<rate>\d+ of \d+ calls failed, more than)"
+    r"|(?P<probe>the image does not protect its public address)|(?P<pull>the image \S+ cannot be pulled)"
+    r"|(?P<creation>the container cannot be started))?"
+)
+"""Only the start of a failure is the platform's own text."""
 _SECTION: Final = re.compile(
     r"(\b(?:\d+|invocation|call) (?:differs? \(|fails?: |(?:is|are) (?:inconclusive|not judged): ))"
 )
@@ -19,13 +29,29 @@ def update_wordings(record: dict[str, Any]) -> None:
     """Give a stored record the texts that this release would have written."""
     if summary := record.get("parked", {}).get("summary"):
         record["parked"]["summary"] = list(map(summarize_plan_line, summary))
-    if failure := record.get("trial", {}).get("verdict", {}).get("failure"):
-        record["trial"]["verdict"]["failure"] = _update_prefix(failure)
+    verdict = record.get("trial", {}).get("verdict", {})
+    if "failure_kind" not in verdict and _NOT_RUN.match(failure := verdict.get("failure", "")):
+        verdict |= {"failure": _update_failure(failure), "failure_kind": FailureKind.TEST_NOT_RUN}
 
 
-def _update_prefix(failure: str) -> str:
-    cause = failure.removeprefix(_OLD_NOT_RUN_PREFIX)
-    return failure if cause == failure else NOT_RUN_PREFIX + cause
+def _update_failure(failure: str) -> str:
+    return Verdict.not_run(match[1]).failure if (match := _NOT_RUN.match(failure)) else failure
+
+
+def infer_failure_kind(failure: str) -> FailureKind:
+    """Return the kind of a rollout's or deployment's failure that was stored without one."""
+    start = _FAILURE.match(failure)
+    assert start is not None  # the pattern also matches the empty string
+    if start["rate"] or start["probe"]:
+        return FailureKind.FAILED_INVOCATIONS if start["rate"] else FailureKind.UNPROTECTED
+    rest = failure[start.end() :]
+    if start["creation"]:
+        return failure_kinds.classify_creation_error(rest)
+    return (
+        failure_kinds.classify_pull_error(rest)
+        if start["pull"]
+        else failure_kinds.classify_knative_message(rest)
+    )
 
 
 def summarize_plan_line(line: str) -> str:
@@ -34,7 +60,7 @@ def summarize_plan_line(line: str) -> str:
     if topic != "calls":
         return line
     start, *sections = _SECTION.split(verdict)
-    parts = [topic, separator, summarize_failure(_update_prefix(start))]
+    parts = [topic, separator, _update_failure(start)]
     for heading, text in zip(sections[::2], sections[1::2], strict=True):
         kind = DIFFERS if heading.endswith("(") else FAILS if " fail" in heading else UNJUDGED
         end = _SECTION_END.search(text)

@@ -12,6 +12,7 @@ import signal
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
+from automation.functions.failure_kinds import FailureKind, classify_creation_error, classify_pull_error
 from automation.functions.printed_lines import remove_invocations
 from automation.functions.shortages import QUOTA_FULL
 from components.manifests.function import CONTAINER
@@ -41,6 +42,8 @@ _CRITICAL: Final = re.compile(r'.*(\{(?:"timestamp":"[^"]*",)?"level":"critical"
 """The last record of a runtime that cannot start. The function's unfinished line may precede it."""
 _CHILD_EXIT: Final = "exited with status"
 """What that record says about a program that the runtime has started."""
+_SERVER_CRASH: Final = "the function's server "
+"""Starts the only fatal message that a wrapper logs after it has become ready."""
 _INVOCATION_FAILED_MESSAGE: Final = "the event was not handled"
 """What the wrapper logs for a failed invocation, including one that crashed the previous process."""
 _MAX_MESSAGE_CHARACTERS: Final = 300
@@ -75,6 +78,7 @@ class PodFailure(NamedTuple):
     why: str
     is_final: bool
     """Whether a restart will not help."""
+    kind: FailureKind
 
 
 def condition(pod: Json, name: str) -> Json:
@@ -123,21 +127,22 @@ def pod_failure(pod: Json) -> PodFailure | None:
     # A healthy pod may restart occasionally.
     since = max(str(ready["lastTransitionTime"]), str(scheduled.get("lastTransitionTime", "")))
     reason, is_final = _crash_reason(pod)
-    if not (reason := reason or container_start_error(pod["status"])):
-        return None
-    return PodFailure(datetime.datetime.fromisoformat(since), reason, is_final)
+    reason, kind = (reason, FailureKind.OTHER) if reason else container_start_error(pod["status"])
+    return PodFailure(datetime.datetime.fromisoformat(since), reason, is_final, kind) if reason else None
 
 
-def container_start_error(status: Json) -> str:
-    """Return why a container cannot start, such as a missing image or Secret, or an empty string."""
+def container_start_error(status: Json) -> tuple[str, FailureKind]:
+    """Return why a container cannot start, such as a missing image or Secret, or "", and the kind."""
     for container in status.get("containerStatuses") or ():
         waiting = container["state"].get("waiting") or {}
         if waiting.get("reason") in PULL_FAILURES:
             _, colon, reason = tail(waiting.get("message", "")).rpartition(": ")
-            return f"the image {container['image']} cannot be pulled" + (f": {reason}" if colon else "")
+            detail = f": {reason}" if colon else ""
+            return f"the image {container['image']} cannot be pulled{detail}", classify_pull_error(detail)
         if waiting.get("reason") in _CREATE_FAILURES:
-            return f"the container cannot be started: {tail(waiting.get('message', ''))}"
-    return ""
+            error = tail(waiting.get("message", ""))
+            return f"the container cannot be started: {error}", classify_creation_error(error)
+    return "", FailureKind.OTHER
 
 
 def last_container_exit(pods: Iterable[Json], since: datetime.datetime) -> ProcessExit | None:
@@ -203,6 +208,12 @@ def start_failure(container: Json) -> str:
     """Return why a runtime failed to start. Empty if it has started or may still start."""
     log = last_termination(container).get("message") or ""
     return _last_error_line(log) if _find_critical_message(log) else ""
+
+
+def has_failed_to_start(container: Json) -> bool:
+    """Return whether a runtime has reported its exit before it became ready."""
+    message = _find_critical_message(last_termination(container).get("message") or "")
+    return bool(message) and not message.startswith(_SERVER_CRASH)
 
 
 def _crash_reason(pod: Json) -> tuple[str, bool]:

@@ -2,7 +2,7 @@
 
 Earlier releases store the latest settings on the function itself, and only a `configuration` with each
 deployment. Those fields are still written, because the previous release reads them. Everything else that
-specs, restarts, releases and upgrades need is in one field of the record, `additions`.
+specs, restarts, failures, releases and upgrades need is in one field of the record, `additions`.
 
 Releases before 0.3.0 dropped that field, or kept it without updating it. An addition therefore counts only
 for the object whose key and checksum it has. What is missing is inferred.
@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from automation.events.configuration import ENV_PREFIX
-from automation.functions.old_wordings import update_wordings
+from automation.functions.old_wordings import infer_failure_kind, update_wordings
 
 Json = dict[str, Any]
 
@@ -53,12 +53,20 @@ def write_record(record: Json, latest_spec: Json) -> None:
     for name, list_name in _AUTHOR_FIELDS.items():
         entries = [{"key": key, **author.pop(name)} for key, author in _authors(record) if name in author]
         additions |= {list_name: entries} if entries else {}
+    for key, holder in _failure_holders(record):
+        kind = holder.pop("failure_kind")
+        if "failure" in holder:
+            additions.setdefault("failures", []).append({"key": key, "kind": kind})
 
 
 def read_record(record: Json) -> None:
     """Convert a record of any release to a state's fields."""
     update_wordings(record)
     additions = record.pop("additions", {})
+    kinds = {entry["key"]: entry["kind"] for entry in additions.get("failures", ())}
+    for checksum, holder in _failure_holders(record):
+        if "failure" in holder:
+            holder["failure_kind"] = kinds.get(checksum) or infer_failure_kind(holder["failure"])
     is_changed = additions.get("checksum") != _checksum(record, *_SPEC_FIELDS)
     latest = _take(record, "configuration", *_SPEC_FIELDS)
     build, newest = record.get("build", {}), record.get("deployment", {})
@@ -106,6 +114,12 @@ def _deployments(record: Json) -> Iterator[tuple[int | str, Json]]:
     for holder, name in (("trial", "candidate"), ("removed", "deployment")):
         if holder in record:
             yield holder, record[holder][name]
+
+
+def _failure_holders(record: Json) -> Iterator[tuple[int, Json]]:
+    """Yield the rollout and the deployments, each with a key that changes with its failure."""
+    holders = (record.get("rollout"), *(deployment for _, deployment in _deployments(record)))
+    return ((_checksum(holder, "failure"), holder) for holder in holders if holder)
 
 
 def _authors(record: Json) -> Iterator[tuple[int | str, Json]]:

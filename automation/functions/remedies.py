@@ -1,25 +1,20 @@
 """The remedies that status conditions suggest, derived from a function's description."""
 
-import re
-from typing import Final
-
 from automation.api_types.builds import LatestBuildJson
 from automation.api_types.functions import FunctionJson, RevisionJson
 from automation.functions import texts
 from automation.functions.conditions import Remedy
-
-_MISSING_SECRET: Final = re.compile(
-    r'secret "(?P<secret>[^"]+)" not found'
-    r"|couldn't find key (?P<key>\S+) in Secret [^/\s]+/(?P<of_key>[a-z0-9.-]+)"
-)
+from automation.functions.failure_kinds import MISSING_SECRET, FailureKind
 
 
-def secret_remedies(description: FunctionJson, number: int | None, failure: str) -> tuple[Remedy, ...]:
+def secret_remedies(
+    description: FunctionJson, number: int | None, failure: str, kind: str | None
+) -> tuple[Remedy, ...]:
     """Return the commands that set the Secrets that the kubelet reports as missing.
 
     The control plane does not look up the Secrets that a function references.
     """
-    missing = _MISSING_SECRET.search(failure)
+    missing = MISSING_SECRET.search(failure) if kind == FailureKind.SECRET_MISSING else None
     if missing is None:
         return ()
     secret, key = missing["secret"] or missing["of_key"], missing["key"]
@@ -98,12 +93,7 @@ def function_name(description: FunctionJson) -> str:
     return f"{description['third_party_id']}/{description['parser_id']}"
 
 
-def is_trigger_missing(reason: str) -> bool:
-    """Return whether events are not delivered because a Trigger does not exist."""
-    return reason.endswith("does not exist") and "is not ready" not in reason
-
-
-def trigger_remedies(reason: str, check: Remedy) -> tuple[Remedy, ...]:
+def trigger_remedies(check: Remedy, *, is_missing: bool) -> tuple[Remedy, ...]:
     """Return the remedies for undelivered events. `check` is the general-purpose remedy."""
     restore = Remedy(label="Create the missing Trigger", command="env restore")
-    return (restore, check) if is_trigger_missing(reason) else (check,)
+    return (restore, check) if is_missing else (check,)

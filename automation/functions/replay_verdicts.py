@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from automation.api_types.rollouts import VerdictJson
-from automation.functions.error_texts import NOT_RUN_PREFIX, error_class
+from automation.functions.error_texts import error_class
+from automation.functions.failure_kinds import FailureKind
 from monitor.trial.comparison import DIFFERS, FAILS, FIXED, SAME, UNJUDGED
 
 _PHRASES: Final = {
@@ -57,6 +58,13 @@ class Verdict:
     """Why this function cannot be replay-tested. With `groups`, why some events were not replayed."""
     failure: str = ""
     """Why the new code or the test itself failed before any invocation."""
+    failure_kind: FailureKind | None = None
+
+    @classmethod
+    def not_run(cls, cause: str) -> "Verdict":
+        """Return the verdict of a test that failed itself, without the text of an exception."""
+        failure = f"the replay test could not run: {error_class(cause) or cause}"
+        return cls(failure=failure, failure_kind=FailureKind.TEST_NOT_RUN)
 
     @property
     def regressions(self) -> float:
@@ -73,7 +81,7 @@ class Verdict:
     def text(self) -> str:
         """The verdict in one sentence."""
         if not self.groups:
-            return summarize_failure(self.failure) or f"inconclusive: {self.unjudged}"
+            return self.failure or f"inconclusive: {self.unjudged}"
         total = sum(group.calls for group in self.groups)
         results = ", ".join(self._describe(kind) for kind in _PHRASES if self._count(kind))
         sentence = (
@@ -86,7 +94,10 @@ class Verdict:
 
     def as_json(self) -> VerdictJson:
         """Return the verdict as JSON for the REST API."""
-        return {"text": self.text, "calls": {kind: self._count(kind) for kind in _PHRASES}}
+        verdict: VerdictJson = {"text": self.text, "calls": {kind: self._count(kind) for kind in _PHRASES}}
+        return (
+            {**verdict, "failure_kind": self.failure_kind or FailureKind.OTHER} if self.failure else verdict
+        )
 
     def _count(self, kind: str) -> int:
         return sum(group.calls for group in self.groups if group.kind == kind)
@@ -135,12 +146,6 @@ def summarize(kind: str, detail: str) -> str:
     message, file = (detail[: location.start()], location["file"]) if location else (detail, "")
     name = message if message in _PLATFORM_ERRORS else error_class(message, file) or _ANY_ERROR
     return name + (location[0] if location else "")
-
-
-def summarize_failure(failure: str) -> str:
-    """Return why a replay test failed, without the text of an exception in the replay program."""
-    cause = failure.removeprefix(NOT_RUN_PREFIX)
-    return failure if cause == failure else NOT_RUN_PREFIX + (error_class(cause) or cause)
 
 
 def _summarize_field(path: str) -> str:

@@ -19,13 +19,15 @@ from automation.events.model import (
 from automation.functions import access, replay_tests, replies, revisions
 from automation.functions.authors import with_author
 from automation.functions.automatic_rollback import (
+    classify_failure,
     is_overdue,
-    keep_diagnosis,
     limit_of,
+    record_failure,
     rollback_reason,
     watched_until,
 )
 from automation.functions.commands import ApplyStack
+from automation.functions.failure_kinds import FailureKind
 from automation.functions.inputs import BlockedRoute, ReplayTestEnded, RolloutObserved
 from automation.functions.replies import Decision
 from automation.functions.state import (
@@ -406,7 +408,7 @@ def observe(transition: Transition) -> Decision:
     after = replace(state, deployment=deployment)
     if observation.ready and access.needs_probe(state):
         after = replace(after, probed=deployment.number)
-    if observation.unprotected:
+    if observation.kind is FailureKind.UNPROTECTED:
         # An earlier release opened the address without a probe. Without `ready_at` it closes.
         after = replace(after, deployment=replace(deployment, ready_at=None))
         rollout = rollout or Rollout(policy=transition.policy, began_at=transition.now)
@@ -550,7 +552,7 @@ def _observe_stable_restart(
             # A new canary may be the fix, so it shares the traffic with the instances that still serve.
             waiting = replace(rollout, percent=0, steps=rollout.canary_steps, began_at=now, failure="")
             return replace(state, rollout=replace(waiting, stable_revision=stable.revision))
-        return replace(state, rollout=replace(rollout, failure=keep_diagnosis(rollout, failure, observation)))
+        return replace(state, rollout=record_failure(rollout, failure, observation))
     resumed = replace(
         rollout, stable_revision=observation.revision, is_stable_outdated=False, began_at=now, failure=""
     )
@@ -632,8 +634,8 @@ def _roll_back(
     assert deployment is not None
     if target is None or observation.cut_off:
         stable = rollout.stable_revision or observation.revision
-        failure = keep_diagnosis(rollout, reason, observation)
-        return replace(state, rollout=replace(rollout, failure=failure, stable_revision=stable))
+        rollout = record_failure(rollout, reason, observation)
+        return replace(state, rollout=replace(rollout, stable_revision=stable))
     restored = replace(target, restored=state.original_number(target), reason="")
     # The stable revision has the traffic until the restored one is ready. If it has lost all traffic, it gets
     # that back only if it is the target, and is up to date.
@@ -649,7 +651,7 @@ def _roll_back(
         is_stable_usable = is_stable_usable and not policy.public
     failed = replace(
         state,
-        deployment=replace(deployment, failure=reason),
+        deployment=replace(deployment, failure=reason, failure_kind=classify_failure(rollout, observation)),
         rollout=replace(rollout, step_at=None) if is_stable_usable else None,
     )
     return start_rollout(transition, failed, restored)

@@ -20,6 +20,7 @@ from automation.events.model import Commit, EventMeta, FunctionId, Priority, Rel
 from automation.events.outbox_events import OutboxEvent
 from automation.events.scan_policy import Exposure, Scan
 from automation.functions.drift import Drift
+from automation.functions.failure_kinds import FailureKind
 from automation.functions.pending_approval import PendingApproval
 from automation.functions.replay_verdicts import Verdict
 from automation.functions.spec import EMPTY_SPEC, Spec
@@ -243,10 +244,6 @@ class ReleaseAttempt:
     at: datetime.datetime
 
 
-TOO_MANY_FAILED_CALLS: Final = "calls failed, more than"
-"""Part of the `failure` of a deployment that was aborted although its instances are running."""
-
-
 @dataclass(frozen=True, kw_only=True)
 class Deployment:
     """One revision of a function's history: a deployment, or the new instances of one after a restart."""
@@ -289,6 +286,8 @@ class Deployment:
     """Time when the revision was first observed ready."""
     failure: str = ""
     """Why the deployment was aborted. Empty if it was not aborted."""
+    failure_kind: FailureKind = field(default=FailureKind.OTHER, compare=False)
+    """The kind of `failure`. It has no meaning without one."""
     origin: Origin | None = None
     """Origin of the image, or None if an older version recorded the deployment."""
     architecture: str = ""
@@ -319,7 +318,7 @@ class Deployment:
 
         A revision whose instances do not start is left out, because it would block all updates of the Route.
         """
-        is_running = not self.failure or TOO_MANY_FAILED_CALLS in self.failure
+        is_running = not self.failure or self.failure_kind is FailureKind.FAILED_INVOCATIONS
         return bool(self.configuration.durable and self.revision and is_running)
 
     def runs_as(self, other: "Deployment") -> bool:
@@ -375,6 +374,8 @@ class Rollout:
     """When the deployment became ready at this percentage, or None if it is not ready yet."""
     failure: str = ""
     """Why the deployment does not become ready. Set only if there is nothing to roll back to."""
+    failure_kind: FailureKind = field(default=FailureKind.OTHER, compare=False)
+    """The kind of `failure`. It has no meaning without one."""
 
     @property
     def awaits_stable(self) -> bool:

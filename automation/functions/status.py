@@ -19,7 +19,7 @@ from automation.events.triggers import find_filter_error
 from automation.functions import failure_groups, texts
 from automation.functions.backlog import Backlog, backlog_conditions
 from automation.functions.conditions import ADDRESS_REASONS, Condition, Level, Reason, Remedy
-from automation.functions.error_texts import NOT_RUN_PREFIX
+from automation.functions.failure_kinds import FailureKind
 from automation.functions.missed_work import (
     DeadLetterReport,
     dead_letter_conditions,
@@ -45,6 +45,7 @@ from components import stages
 
 if TYPE_CHECKING:  # The CLI cannot import it.
     from automation.functions.pod_status import ProcessExit
+    from automation.functions.trigger_status import DeliveryProblem
 
 FAILING: Final = "failing"
 """State of a running function whose invocations fail, whose events are not delivered, whose address or
@@ -52,6 +53,12 @@ node is down, or for which the cluster has no room.
 """
 _ERROR_LOCATION: Final = re.compile(r'(?:File "\S*/code/|\()([^\s"(),]+)"?, line (\d+)')
 """Matches the file and line in Python and Node.js errors about code that cannot be loaded."""
+_NOT_STARTED: Final = (
+    FailureKind.IMAGE_MISSING,
+    FailureKind.IMAGE_PULL,
+    FailureKind.SECRET_MISSING,
+    FailureKind.CONTAINER_CREATION,
+)
 _UNAVAILABLE: Final = (
     Reason.NODE_FAILED,
     Reason.CAPACITY,
@@ -81,7 +88,7 @@ class Observed:
     """How its revisions handled their recent invocations. Needed only if `may_advise_rollback`."""
     asking: Sequence[tuple[str, StepJson]] = ()
     """Durable runs that wait for a callback or for an unreachable revision, each with that step."""
-    undelivered: str = ""
+    undelivered: "DeliveryProblem | None" = None
     """Why events are not delivered to the function."""
     is_missing: bool = False
     """Whether its Knative Service is known not to exist."""
@@ -300,12 +307,13 @@ def _replay_test_conditions(description: FunctionJson) -> Iterator[Condition]:
     keep = rollback_remedy(description, description["revision"], f"Keep revision {description['revision']}")
     view = Remedy(label="View test results", command=f"replay-test {name}", page=f"functions/{name}/trial")
     verdict = replay_test["verdict"]
-    was_not_run = verdict and verdict["text"].startswith(NOT_RUN_PREFIX)
+    failure_kind = verdict.get("failure_kind") if verdict else None
+    was_not_run = failure_kind == FailureKind.TEST_NOT_RUN
     retry = [Remedy(label="Retry the replay test", command="deploy --replay-test")] if was_not_run else []
     upgrade = _name_upgrade(description, replay_test["build_id"])
     has_results = verdict and any(verdict["calls"].values())
     # Code that did not start in the test would not start after a promotion.
-    may_start = has_results or was_not_run or (verdict and verdict["text"].startswith("inconclusive"))
+    may_start = was_not_run or failure_kind is None
     yield Condition(
         reason=Reason.TRIED if verdict else Reason.TRYING,
         level=Level.ASKS if verdict else Level.WAITS,
@@ -386,11 +394,12 @@ def _failure_conditions(description: FunctionJson, observed: Observed) -> Iterat
     rollout, build = description["rollout"], description["build"]
     if rollout and (failure := rollout.get("failure")):
         title, rollback = f"Revision {description['revision']} failed", rollback_remedies(description)
+        kind = rollout.get("failure_kind")
         failed = _revision_failure(
-            description, description["revision"], Reason.REVISION_FAILED, title, failure
+            description, description["revision"], Reason.REVISION_FAILED, title, failure, kind
         )
         # A missing secret is the cause, so storing it comes before a rollback.
-        set_secrets = secret_remedies(description, description["revision"], failure)
+        set_secrets = secret_remedies(description, description["revision"], failure, kind)
         remedies = (*set_secrets, *rollback) if set_secrets else (*rollback, *failed.remedies)
         # Code and settings that started before a restart are not the reason why they fail to start now.
         yield (
@@ -415,11 +424,11 @@ def _failure_conditions(description: FunctionJson, observed: Observed) -> Iterat
             cause="its Knative Service does not exist",
             remedies=(Remedy(label="Restore the function", command="env restore"),),
         )
-    elif observed.undelivered:
+    elif problem := observed.undelivered:
         check = Remedy(label="Check the environment", command="doctor", page="platform")
         title = "The function is running but receives no events"
-        remedies = trigger_remedies(observed.undelivered, check)
-        yield Condition(reason=Reason.UNDELIVERED, title=title, cause=observed.undelivered, remedies=remedies)
+        remedies = trigger_remedies(check, is_missing=problem.is_missing)
+        yield Condition(reason=Reason.UNDELIVERED, title=title, cause=problem.why, remedies=remedies)
     yield from _filter_conditions(description, observed)
     yield from stopped_function_conditions(
         stages.owner_of(description["third_party_id"]), observed.waiting_outcomes
@@ -462,7 +471,8 @@ def _failure_conditions(description: FunctionJson, observed: Observed) -> Iterat
         title = (
             f"Revision {aborted['revision']} was aborted and rolled back to revision {aborted['restored']}"
         )
-        yield _revision_failure(description, aborted["revision"], Reason.GIVEN_UP, title, aborted["failure"])
+        failure, kind = aborted["failure"], aborted.get("failure_kind")
+        yield _revision_failure(description, aborted["revision"], Reason.GIVEN_UP, title, failure, kind)
 
 
 def _crash_conditions(description: FunctionJson, last_exit: "ProcessExit | None") -> Iterator[Condition]:
@@ -495,13 +505,13 @@ def _was_ready_before(description: FunctionJson, rollout: RolloutJson) -> bool:
 
 
 def _revision_failure(
-    description: FunctionJson, number: int | None, reason: Reason, title: str, failure: str
+    description: FunctionJson, number: int | None, reason: Reason, title: str, failure: str, kind: str | None
 ) -> Condition:
     """Return the condition for a revision that did not start."""
     revision, locations = revision_entry(description, number), _ERROR_LOCATION.findall(failure)
-    was_started = "cannot be pulled" not in failure and "cannot be started" not in failure
+    was_started = kind not in _NOT_STARTED
     log = Remedy(label="View logs", command=f"logs {function_name(description)}")
-    set_secrets = secret_remedies(description, number, failure)
+    set_secrets = secret_remedies(description, number, failure, kind)
     return Condition(
         reason=reason,
         title=title,
@@ -737,5 +747,7 @@ def _progress_conditions(description: FunctionJson) -> Iterator[Condition]:
             since=rollout["began_at"],
             revision=description["revision"],
             by=None if is_in_place else newest.get("by"),
-            remedies=secret_remedies(description, description["revision"], rollout.get("waits") or ""),
+            remedies=secret_remedies(
+                description, description["revision"], rollout.get("waits") or "", rollout.get("waits_kind")
+            ),
         )

@@ -20,6 +20,7 @@ class DeliveryProblem(NamedTuple):
     """Whether it has failed for so long that waiting will not help."""
     has_queue: bool = True
     """Whether events may wait for it. Otherwise the Broker drops them."""
+    is_missing: bool = False
 
 
 def trigger_problem(
@@ -27,7 +28,9 @@ def trigger_problem(
 ) -> DeliveryProblem | None:
     """Return why a Trigger does not deliver events, or None if it does."""
     if trigger is None:
-        return DeliveryProblem(f"the Trigger {name} does not exist", is_cut_off=False, has_queue=False)
+        return DeliveryProblem(
+            f"the Trigger {name} does not exist", is_cut_off=False, has_queue=False, is_missing=True
+        )
     ready = condition(trigger, "Ready")
     if ready.get("status") == "True":
         return None

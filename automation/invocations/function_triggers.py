@@ -70,10 +70,10 @@ class FunctionTriggers:
         if problem := self._check_cached(naming.CUSTOM_EVENTS_TRIGGER):
             raise DependencyUnavailable(f"custom events cannot be delivered: {problem.why}")
 
-    def find_unready(self, names: Iterable[str]) -> list[str]:
+    def find_unready(self, names: Iterable[str]) -> list[DeliveryProblem]:
         """Return the reason for each Trigger that is not ready. Raises DependencyUnavailable."""
         stale = (name for name in names if not self._was_ready(name, TRIGGER_CACHE_SECONDS))
-        return [problem.why for problem in map(self._check_trigger, stale) if problem]
+        return [problem for problem in map(self._check_trigger, stale) if problem]
 
     def refresh(self, functions: Iterable[FunctionId], limit: int) -> None:
         """Update `unreachable` for functions not checked recently. Raises DependencyUnavailable."""

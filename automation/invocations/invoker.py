@@ -297,7 +297,7 @@ def _check_response(function: FunctionId, response: FunctionResponse) -> Functio
 def require_known(state: FunctionState) -> None:
     """Raise FunctionUnknown if there is no such function."""
     if state.is_gone:
-        raise FunctionUnknown(f"there is no function {state.function}; GET /functions lists all functions")
+        raise FunctionUnknown.for_unknown_function(state.function)
 
 
 def require_deployment(state: FunctionState) -> Deployment:

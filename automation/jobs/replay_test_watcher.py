@@ -17,10 +17,9 @@ from automation.errors import PlatformError
 from automation.events import stored_data
 from automation.events.model import FunctionId
 from automation.functions import job_status, pod_status
-from automation.functions.error_texts import NOT_RUN_PREFIX
 from automation.functions.inputs import ReplayTestEnded
 from automation.functions.program import history_settings_of, replay_test_job, replay_test_job_name
-from automation.functions.replay_verdicts import Verdict, group_findings, summarize_failure
+from automation.functions.replay_verdicts import Verdict, group_findings
 from automation.functions.state import FunctionState
 from automation.invocations.job_queue import JobCluster
 from automation.periodic.periodic_tasks import Isolated
@@ -124,7 +123,7 @@ class ReplayTestWatcher:
             raise
         except Exception as error:
             _LOG.exception("failed to evaluate a replay test", extra={"kl_function": str(state.function)})
-            return Verdict(failure=f"{NOT_RUN_PREFIX}{type(error).__name__}")
+            return Verdict.not_run(type(error).__name__)
 
     def _start_job(self, job: Json, state: FunctionState) -> Verdict | None:
         """Start a Job with its invocations. Return a verdict if there are none."""
@@ -181,13 +180,13 @@ class ReplayTestWatcher:
         )
         if not reason and self._is_overdue(job["status"].get("startTime")):
             reason = (
-                pod_status.scheduling_wait_message(pod) or pod_status.container_start_error(pod["status"])
+                pod_status.scheduling_wait_message(pod) or pod_status.container_start_error(pod["status"])[0]
                 if pod
                 else self._cluster.rejection_reason(name)
             )
         if not reason and job_status.job_end(job):
             reason = f"it did not finish within {manifests.DEADLINE_SECONDS // 60} minutes"
-        return Verdict(failure=summarize_failure(f"{NOT_RUN_PREFIX}{reason}")) if reason else None
+        return Verdict.not_run(reason) if reason else None
 
     def _send_stored_data(self, job_name: str, pod: Json, waits_since: str | None) -> Verdict | None:
         """Send the data that a pod's invocations lack. Return a verdict if that has failed for good."""
@@ -197,9 +196,9 @@ class ReplayTestWatcher:
         try:
             problem = self._cluster.send_to_loader(pod, self._read_stored_data(keys)) if keys else ""
         except _DataGone:
-            return Verdict(failure=f"{NOT_RUN_PREFIX}the data of an event was deleted while it started")
+            return Verdict.not_run("the data of an event was deleted while it started")
         is_failed = problem and self._is_overdue(waits_since)
-        return Verdict(failure=f"{NOT_RUN_PREFIX}{problem}") if is_failed else None
+        return Verdict.not_run(problem) if is_failed else None
 
     def _read_stored_data(self, keys: Sequence[str]) -> Iterator[bytes]:
         for key in keys:
@@ -211,7 +210,7 @@ class ReplayTestWatcher:
         """Store the report of `monitor.trial.caller` and return its verdict."""
         assert state.replay_test is not None
         if report is None:
-            return Verdict(failure=f"{NOT_RUN_PREFIX}its report is missing")
+            return Verdict.not_run("its report is missing")
         if unresponsive := report.get("silent"):
             if unresponsive == NEW:
                 return Verdict(failure="the new code does not start: it does not listen on its port")

@@ -88,7 +88,7 @@ class ImageScanner:
         if pod is None:
             return self._start_job()
         if pod["status"].get("phase") not in _TERMINAL_PHASES:
-            if reason := container_start_error(pod["status"]):
+            if reason := container_start_error(pod["status"])[0]:
                 _LOG.warning("daily scan of deployed images skipped", extra={"kl_error": reason})
                 self._jobs.delete(rescan.NAME)
             return 0

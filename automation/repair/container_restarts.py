@@ -31,8 +31,6 @@ _BRIEF_RUNTIME: Final = datetime.timedelta(seconds=30)
 """A process that runs longer needs no delay. That is the case once the consumer slows down its deliveries."""
 _BACKOFF_RESET: Final = datetime.timedelta(minutes=10)
 """After running for this long, a container is restarted at once."""
-_SERVER_CRASH: Final = "the function's server "
-"""Starts the only fatal message that a wrapper logs after it has become ready."""
 _TAG: Final = re.compile(r":[^:/]*$")
 
 
@@ -67,7 +65,7 @@ def choose_restart_image(pod: Json, now: datetime.datetime, is_crashing: Callabl
         is_due = now - started_at >= CRASH_LOOP_START_INTERVAL
     else:
         is_due = now - started_at >= MIN_START_INTERVAL and _has_served(pod, termination["startedAt"])
-    if not is_due or runtime > _BACKOFF_RESET or _has_failed_to_start(container):
+    if not is_due or runtime > _BACKOFF_RESET or pod_status.has_failed_to_start(container):
         return ""
     current = next(each["image"] for each in pod["spec"]["containers"] if each["name"] == CONTAINER)
     # Knative leaves the tags of some registries unresolved.
@@ -91,8 +89,3 @@ def _has_served(pod: Json, started_at: str) -> bool:
     if pod_status.status_of_container(pod, pod_status.QUEUE_PROXY).get("ready"):
         return True
     return str(pod_status.condition(pod, "ContainersReady").get("lastTransitionTime", "")) >= started_at
-
-
-def _has_failed_to_start(container: Json) -> bool:
-    failure = pod_status.start_failure(container)
-    return bool(failure) and not failure.startswith(_SERVER_CRASH)

@@ -6,7 +6,6 @@ resume it.
 
 import enum
 import logging
-import re
 from collections.abc import Callable, Iterable
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
@@ -18,25 +17,17 @@ from automation.functions import revisions
 from automation.functions.conditions import Reason
 from automation.functions.description import describe
 from automation.functions.drift import GONE, DriftedResource, drifted_resources
+from automation.functions.failure_kinds import FailureKind
 from automation.functions.inputs import DriftHeal, RolloutObserved
 from automation.functions.plan_model import Step
-from automation.functions.remedies import is_trigger_missing
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
 from automation.functions.status import Observed, status_of
+from automation.functions.trigger_status import DeliveryProblem
 from automation.invocations.function_triggers import FunctionTriggers
 from automation.invocations.invoker import require_known
 from automation.rollouts.rollout_watcher import GetObservation
 
 _LOG: Final = logging.getLogger(__name__)
-
-_IMAGE_NOT_FOUND: Final = re.compile(
-    r"(cannot be pulled|Unable to fetch image).*(not found|manifest.unknown|does not exist|no image)",
-    re.DOTALL | re.IGNORECASE,
-)
-"""Matches the errors that pods and Knative report for a missing image.
-
-An unavailable registry causes different errors.
-"""
 
 
 class Action(enum.StrEnum):
@@ -70,10 +61,8 @@ class SurvivingResources:
     """Whether the Job of its latest build exists, or is not needed."""
     seen: RolloutObserved | None = None
     """Status of the rollout in progress. None if there is no rollout or its status is unknown."""
-    undelivered: str = ""
+    undelivered: DeliveryProblem | None = None
     """The reason why events are not delivered to the function."""
-    is_cut_off: bool = False
-    """Whether delivery has failed for so long that waiting will not help."""
     awaited: frozenset[int] = frozenset()
     """The revisions that have unfinished durable runs."""
     stranded: tuple[int, ...] = ()
@@ -158,16 +147,18 @@ def _plan_revision(
     if problem is None:
         return Restoration(action=Action.NONE, why="its tenant is suspended" if state.is_stopped else "")
     is_final = problem.reason is Reason.REVISION_FAILED or (
-        problem.reason is Reason.UNDELIVERED and surviving.is_cut_off
+        problem.reason is Reason.UNDELIVERED and surviving.undelivered and surviving.undelivered.is_cut_off
     )
     return Restoration(action=Action.IMPOSSIBLE if is_final else Action.WAIT, why=problem.line)
 
 
 def _is_image_missing(state: FunctionState, surviving: SurvivingResources) -> bool:
-    return surviving.has_image is False or (
-        surviving.has_image is None
-        and _IMAGE_NOT_FOUND.search(_rollout_message(state, surviving)) is not None
-    )
+    if surviving.has_image is not None:
+        return not surviving.has_image
+    if surviving.seen and surviving.seen.message:
+        return surviving.seen.kind is FailureKind.IMAGE_MISSING
+    rollout = state.rollout
+    return bool(rollout and rollout.failure and rollout.failure_kind is FailureKind.IMAGE_MISSING)
 
 
 def _must_pull_foreign_image(state: FunctionState, surviving: SurvivingResources) -> bool:
@@ -177,13 +168,6 @@ def _must_pull_foreign_image(state: FunctionState, surviving: SurvivingResources
     """
     is_unready = state.rollout is not None and state.rollout.step_at is None
     return surviving.is_foreign and bool(surviving.gone or state.is_stopped or is_unready)
-
-
-def _rollout_message(state: FunctionState, surviving: SurvivingResources) -> str:
-    """Return why the revision is not running yet."""
-    return (surviving.seen.message if surviving.seen else "") or (
-        state.rollout.failure if state.rollout else ""
-    )
 
 
 def _plan_rebuild(
@@ -300,16 +284,12 @@ class Restorer:
             seen=observation,
         )
         if not is_starting and not surviving.drifted:  # new Triggers take a long time to deliver events
-            delivery_problem = self.triggers.check_delivery(
+            problem = self.triggers.check_delivery(
                 state.function, takes_others=bool(deployment.configuration.on)
             )
-            surviving = (
-                replace(surviving, undelivered=delivery_problem.why, is_cut_off=delivery_problem.is_cut_off)
-                if delivery_problem
-                else surviving
-            )
+            surviving = replace(surviving, undelivered=problem)
             # The stack may never have had the Trigger, as after a change from `amqp` to `triggers`.
-            if is_trigger_missing(surviving.undelivered) and self.triggers.check_delivery(state.function):
+            if problem and problem.is_missing and self.triggers.check_delivery(state.function):
                 missing = DriftedResource(kind="Trigger", name=state.function.name, change=GONE)
                 surviving = replace(surviving, drifted=(missing,))
         if not needs_code(state, surviving):

@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Public
 from automation.functions import access
+from automation.functions.failure_kinds import FailureKind
 from automation.functions.inputs import RolloutObserved
 from automation.functions.state import FunctionState
 from automation.invocations.invoker import FunctionClient
@@ -44,8 +45,11 @@ def apply_public_probe(
     if not host:
         return observation
     unready = replace(observation, ready=False, revision="")
-    rejected = replace(unready, failed_since=observation.at or clock(), final=True, unprotected=True)
-    if rollout and rollout.failure.startswith(_NO_WRAPPER):  # another probe would keep an instance running
+    rejected = replace(
+        unready, failed_since=observation.at or clock(), final=True, kind=FailureKind.UNPROTECTED
+    )
+    # Another probe would keep an instance running.
+    if rollout and rollout.failure and rollout.failure_kind is FailureKind.UNPROTECTED:
         return replace(rejected, message=rollout.failure)
     is_split = rollout is not None and rollout.percent < 100
     name = f"{CANARY_TAG}-{state.function.name}" if is_split else state.function.name

@@ -23,6 +23,7 @@ from typing import Any, Final, Protocol
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.capacity import find_shortage, read_revision_shortage
+from automation.functions.failure_kinds import FailureKind, classify_knative_message
 from automation.functions.inputs import BlockedRoute, RolloutObserved
 from automation.functions.pod_status import condition, pod_failure
 from automation.invocations.function_triggers import FunctionTriggers
@@ -365,12 +366,14 @@ def service_observation(service: Json) -> RolloutObserved | None:
     ready, serving = ready_condition.get("status") == "True", status.get("latestReadyRevisionName", "")
     if not ready and serving == status.get("latestCreatedRevisionName"):
         serving = ""  # the newest revision was ready before
+    message = (configuration_condition if failed else ready_condition).get("message", "")
     return RolloutObserved(
         number=int(number),
         ready=ready,
         revision=serving,
         failed_since=datetime.datetime.fromisoformat(since) if since else None,
-        message=(configuration_condition if failed else ready_condition).get("message", ""),
+        message=message,
+        kind=classify_knative_message(message),
         blocked=_find_blocked_route(service, conditions),
         spec_version=_spec_version(service),
     )
@@ -415,10 +418,10 @@ def _with_pod_status(observation: RolloutObserved, pods: Sequence[Json]) -> Roll
     """
     if failures := [problem for pod in pods if (problem := pod_failure(pod))]:
         first = min(failures)
-        return replace(
-            observation, failed_since=first.since, final=first.is_final, message=first.why, is_diagnosed=True
-        )
+        failed = replace(observation, failed_since=first.since, final=first.is_final, is_diagnosed=True)
+        return replace(failed, message=first.why, kind=first.kind)
+    waiting = replace(observation, failed_since=None, message="", kind=FailureKind.OTHER)
     if shortage := find_shortage(pods, observation.message):
-        return replace(observation, failed_since=None, lacks_capacity=True, message=shortage.message)
+        return replace(waiting, lacks_capacity=True, message=shortage.message)
     starting = any("deletionTimestamp" not in pod.get("metadata", {}) for pod in pods)
-    return replace(observation, failed_since=None, message="") if starting else observation
+    return waiting if starting else observation

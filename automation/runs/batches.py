@@ -66,7 +66,7 @@ class Batch:
     @property
     def has_completion(self) -> bool:
         """Whether an invocation has ended without a crash."""
-        return bool(self.succeeded) or any(PROCESS_ENDED.encode() not in line for line in self.failed)
+        return bool(self.succeeded) or not all(map(_is_crash, self.failed))
 
 
 class Origin(NamedTuple):
@@ -109,6 +109,13 @@ def parse_batch(body: bytes) -> Batch:
         samples=lines[samples_start:samples_end],
         succeeded=lines[samples_end:],
     )
+
+
+def _is_crash(line: bytes) -> bool:
+    """Return whether a record is a wrapper's report of a crash, and not an error that quotes one."""
+    with contextlib.suppress(*_MALFORMED):
+        return bool(json.loads(line.decode(errors="replace"))["error"]["message"] == PROCESS_ENDED)
+    return False
 
 
 def parse_entries(lines: Iterable[bytes], origin: Origin) -> Iterator[Entry]:

@@ -29,11 +29,11 @@ from automation.functions.description import describe
 from automation.functions.failure_groups import is_inherited, was_rejected
 from automation.functions.missed_work import DeadLetterReport
 from automation.functions.program import replay_test_job_name
-from automation.functions.remedies import is_trigger_missing
 from automation.functions.rollouts import TYPICAL_START_TIME
 from automation.functions.shortages import Shortage
 from automation.functions.state import BuildStatus, FunctionState, Phase
 from automation.functions.status import Observed, Status, add_address_problem, may_advise_rollback, status_of
+from automation.functions.trigger_status import DeliveryProblem
 from automation.functions.waiting_outcomes import WaitingOutcomes
 from automation.invocations.capacity_monitor import CapacityMonitor
 from automation.invocations.function_triggers import FunctionTriggers
@@ -310,7 +310,7 @@ class LiveStatus:
         backlogs = await self._backlogs.observe_blocked() if ordered else {}
         return {function: backlogs[function.name] for function in ordered if function.name in backlogs}
 
-    async def find_unready_triggers(self) -> list[str]:
+    async def find_unready_triggers(self) -> list[DeliveryProblem]:
         """Return what is wrong with each of the platform's own Triggers that is missing or not ready."""
         # Triggers for responses are optional, because a scheduler may be configured outside the stack.
         own = group_by_trigger(EVENT_TYPES, is_shared=self._settings.environment != "local")
@@ -364,12 +364,12 @@ class LiveStatus:
             missed_schedules=self._schedules.missed.get(function, {}),
             asking=await self._durable.pending_callbacks(function, awaiting_callback),
             undelivered=await _or_default(
-                self._readers.run(lambda: self._delivery_problem(description), requester()), ""
+                self._readers.run(lambda: self._delivery_problem(description), requester()), None
             )
             if check_triggers
-            else "",
+            else None,
         )
-        if is_trigger_missing(observed.undelivered):  # The rest of the function may be gone, too.
+        if observed.undelivered and observed.undelivered.is_missing:  # The Service may be gone, too.
             is_missing = self._readers.run(
                 lambda: self._rollouts.services.service(function) is None, requester()
             )
@@ -381,14 +381,13 @@ class LiveStatus:
         outcomes = await _or_default(self._outcomes.count(query, fresh=fresh), {})
         return status_of(description, replace(observed, outcomes=outcomes))
 
-    def _delivery_problem(self, description: FunctionJson) -> str:
+    def _delivery_problem(self, description: FunctionJson) -> DeliveryProblem | None:
         """Return why a ready function receives no events. During a rollout, the rollout watcher checks."""
         if description["phase"] != Phase.READY:
-            return ""
+            return None
         function = FunctionId.from_json(description)
         has_subscriptions = bool(description["revisions"][0]["configuration"].get("on"))
-        problem = self._triggers.check_delivery(function, takes_others=has_subscriptions)
-        return problem.why if problem else ""
+        return self._triggers.check_delivery(function, takes_others=has_subscriptions)
 
     def _add_waits(self, description: FunctionJson, state: FunctionState, now: datetime.datetime) -> None:
         """Add what a slow revision or build is waiting for, such as a node."""
@@ -402,7 +401,7 @@ class LiveStatus:
                 and state.deployment
                 and observation.number == state.deployment.number
             ):
-                description["rollout"]["waits"] = observation.message
+                description["rollout"].update({"waits": observation.message, "waits_kind": observation.kind})
         is_slow = (
             build
             and build.status is BuildStatus.RUNNING

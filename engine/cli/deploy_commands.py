@@ -17,7 +17,7 @@ from engine.cli.display import summary
 from engine.cli.display.rows import Board
 from engine.cli.display.tree import DisplayOptions
 from engine.cli.display.views import JsonView, LineView, LiveView, View, capture_output, is_live
-from engine.cli.exit_codes import CliError, Exit, usage_error
+from engine.cli.exit_codes import CliError, Exit, Unfinished, usage_error
 from engine.cli.program import ProjectProgram
 from engine.cli.session import Session
 from engine.reporting.events import EventSink
@@ -192,7 +192,7 @@ class Deployment:
         self._board = board = Board(stack.project, stack.name, preview=preview, planned=planned)
         title = f"{f'Previewing {verb.name}' if preview else verb.progress_title} ({stack.name})"
         run_operation = verb.preview if preview else verb.run
-        operation_name = "preview" if preview else verb.name
+        operation_name, error_class = ("preview", CliError) if preview else (verb.name, Unfinished)
         try:
             with self._display(board, title) as sink:
                 run_operation(Call(self._options(cancellation, preview=preview), sink))
@@ -203,11 +203,11 @@ class Deployment:
             ) from error
         except UpdateCanceled as error:
             code = Exit.CANCELLED if error.terminated else Exit.FAILURE
-            raise CliError(f"{operation_name} canceled", code) from error
+            raise error_class(f"{operation_name} canceled", code) from error
         except UpdateFailed as error:
             self._print_error_location(error)
             # The error was already shown with its resource.
-            raise CliError(f"{operation_name} failed") from error
+            raise error_class(f"{operation_name} failed") from error
         if self._args.diff and not self._args.json:
             self._print(summary.differences(board, self._display_options))
         return board

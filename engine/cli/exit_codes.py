@@ -37,6 +37,10 @@ class Declined(CliError):
     """The user declined. The message was printed already."""
 
 
+class Unfinished(CliError):
+    """An operation has failed or was canceled after its preview, so it may have made changes."""
+
+
 def usage_error(message: str) -> CliError:
     """Return the error for invalid flags, files or settings."""
     return CliError(message, Exit.CONFIGURATION)

@@ -3,7 +3,6 @@
 import contextlib
 import http.client
 import json
-import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from difflib import get_close_matches
 from typing import Any, Final, Self, TypeVar
@@ -26,7 +25,6 @@ from kn_lambda.redaction import register_token
 from kn_lambda.terminal.function_labels import describe_scope, describe_target
 from service import VERSION
 
-_UNKNOWN_FUNCTION: Final = re.compile(r"^there is no function ([\w.-]+/[\w.-]+)")
 _VERSION_TIMEOUT_SECONDS: Final = 1
 _PAGE_SIZE: Final = 100
 
@@ -234,9 +232,8 @@ class Service(Transport):
     def response_error(self, response: Response, path: str) -> CommandError:
         """Return the error for a response. It mentions a version mismatch if that may be the cause."""
         error = error_from_response(response, path)
-        error.message = _UNKNOWN_FUNCTION.sub(
-            lambda match: match[0] + self._explain_unknown_function(match[1]), error.message
-        )
+        if response.status == 404 and isinstance(name := response.field("function"), str):
+            error.message = error.message.replace(name, name + self._explain_unknown_function(name), 1)
         if response.status == 401 and self.settings.token.lower().startswith("bearer "):
             source = self.settings.origins.get("token", "unknown")
             message = f"the token starts with `Bearer` (source: {source})"

@@ -28,7 +28,8 @@ _LIST_COMMANDS: Final = {
 _REST_HINT: Final = re.compile(r"; GET /\S+ (?:lists|finds) [^;.]+")
 """Matches advice for REST API users, which is replaced with the equivalent commands."""
 _MAX_BODY_CHARACTERS: Final = 300
-_UNKNOWN_PATH_MARKER: Final = "at this path"
+_OLD_UNKNOWN_ROUTE: Final = "no route exists at this path"
+"""Up to 0.7.0, only the start of the message tells an unknown route from a missing resource."""
 """Distinguishes an unknown path from a missing object. Every release uses this text."""
 _DEFAULT_MESSAGES: Final = {
     401: "authentication failed: the control plane does not recognize this token",
@@ -121,7 +122,10 @@ class Response:
     @property
     def is_unsupported(self) -> bool:
         """Whether the control plane does not support the request, or a part of it."""
-        return self.status in (400, 405) or (self.status == 404 and _UNKNOWN_PATH_MARKER in self.reason)
+        is_unknown = self.field("error_type") == "route_not_found" or self.reason.startswith(
+            _OLD_UNKNOWN_ROUTE
+        )
+        return self.status in (400, 405) or (self.status == 404 and is_unknown)
 
     @property
     def reason(self) -> str:

@@ -18,7 +18,7 @@ from kn_lambda.api.connection import connect_service, settings_from_args
 from kn_lambda.api.proxies import Endpoint
 from kn_lambda.commands.token import describe_creator_problem
 from kn_lambda.config.settings import config_file, permissions_warning
-from kn_lambda.deployments.restoration import DROPPING_EVENTS, all_functions, broker_problem
+from kn_lambda.deployments.restoration import all_functions, broker_problem
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import name_of
 from kn_lambda.terminal.hints import make_copyable
@@ -144,10 +144,10 @@ def _check_token(service: Service) -> Iterator[CheckResult]:
     permissions = ", ".join(identity["rights"])
     yield "token", True, f"{identity['name'] or 'unnamed token'}: permissions: {permissions}", ""
     if "read" in identity["rights"]:
-        problem = broker_problem(service)
+        problem, is_dropping = broker_problem(service)
         remedy = (
             f"{_ENV_DOCTOR_HINT}, then kn-lambda env restore"
-            if problem.startswith(DROPPING_EVENTS)
+            if is_dropping
             else f"if RabbitMQ is restarting, retry in a minute; otherwise, {_ENV_DOCTOR_HINT}"
         )
         yield "events", not problem, problem or "the Broker accepts events", remedy

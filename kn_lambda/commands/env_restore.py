@@ -127,7 +127,7 @@ def _restore_when_ready(args: Namespace, output: Output) -> int:
 def _restore_functions(args: Namespace, output: Output) -> int:
     started_at = time.monotonic()
     with connect_service(args) as service:
-        if problem := restoration.broker_problem(service):
+        if problem := restoration.broker_problem(service)[0]:
             if env.has_program() and not args.plan and not _is_local(args):
                 raise UnreachableError(problem)
             output.info(f"{problem}\n  see: kn-lambda env doctor, in the environment's project folder")

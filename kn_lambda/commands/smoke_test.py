@@ -120,7 +120,7 @@ class SmokeTest:
         marker = f"event-{self._id}"
         self._service.send(build_event(self._event_type, {"marker": marker}, thirdpartyid=self._tenant))
         if not self._wait_until(lambda: marker in self._invoke({})):
-            reason = broker_problem(self._service)
+            reason = broker_problem(self._service)[0]
             raise CommandError(
                 f"the function did not receive the event within {self._timeout}{reason and f'; {reason}'}",
                 hint="env doctor",

@@ -26,7 +26,6 @@ Plan = dict[str, Any]
 
 ACTION_ORDER: Final = ("heal", "wait", "build", "impossible", "none")
 """Restore actions, in execution order."""
-DROPPING_EVENTS: Final = "the Broker is dropping events"
 """Start of the problem that missing or unready Triggers cause."""
 
 _ACTIVE_ACTIONS: Final = ("heal", "build")
@@ -96,13 +95,13 @@ def _read_plan(service: Service, name: str) -> Plan | None:
     return service.get(_path(name)) if response.is_unsupported else None
 
 
-def broker_problem(service: Service) -> str:
-    """Return why the Broker rejects or drops events, or "" if no problem is known."""
+def broker_problem(service: Service) -> tuple[str, bool]:
+    """Return why the Broker rejects or drops events, or "", and whether it drops them."""
     broker = service.find("/broker", 503)
     if reason := broker.get("why"):
-        return f"the Broker is not accepting events: {reason}"
+        return f"the Broker is not accepting events: {reason}", False
     triggers = broker.get("unready_triggers")
-    return f"{DROPPING_EVENTS}: {summarize_names(triggers)}" if triggers else ""
+    return (f"the Broker is dropping events: {summarize_names(triggers)}", True) if triggers else ("", False)
 
 
 def renew_all(service: Service) -> Iterator[str]:

@@ -27,7 +27,7 @@ def enforce_scope(request: Request) -> None:
 def require_own_function(tenant: str, function: FunctionId) -> None:
     """Raise the error for a missing function if it belongs to another tenant. No tenant means all tenants."""
     if not function.matches(tenant):
-        raise FunctionUnknown(f"there is no function {function}; GET /functions lists all functions")
+        raise FunctionUnknown.for_unknown_function(function)
 
 
 def select_tenant(request: Request, requested: str = "") -> str:

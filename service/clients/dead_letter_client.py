@@ -19,7 +19,7 @@ from automation.adapters.http.dead_letters import DeadLetterClient, DeadLetterRe
 from automation.adapters.http.failures import describe_response
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
-from automation.dead_letters.causes import INTERRUPTED, SUBSCRIBER_DOWN
+from automation.dead_letters.causes import GATEWAY_STATUS, SUBSCRIBER_DOWN, read_gateway_field
 from automation.dead_letters.display import run_of
 from automation.dead_letters.filters import MAX_COUNT
 from automation.dead_letters.redaction import redact_dead_letter
@@ -227,8 +227,8 @@ class DeadLetterGateway:
         The recorded error then comes from a proxy, which saw only a broken connection.
         """
         receiver, timestamp = letter.get("error_destination"), letter.get("kept_at")
-        error = letter.get("error_data") or ""
-        is_interrupted = letter.get("cause") == SUBSCRIBER_DOWN or INTERRUPTED in error
+        gateway = read_gateway_field("", letter.get("error_data") or "")
+        is_interrupted = letter.get("cause") == SUBSCRIBER_DOWN or gateway.get(GATEWAY_STATUS) == 502
         if not (is_interrupted and receiver and timestamp):
             return letter
         name = (urlsplit(receiver).hostname or "").partition(".")[0]

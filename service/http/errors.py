@@ -43,11 +43,17 @@ class AccessDenied(PlatformError):
 
 
 class NotFound(PlatformError):
-    """Nothing is served at this path."""
+    """The requested resource does not exist."""
 
     fault = Fault.SENDER
     status = 404
     error_type = "not_found"
+
+
+class RouteNotFound(NotFound):
+    """The API has no such path, which says nothing about the resource."""
+
+    error_type = "route_not_found"
 
 
 class StateConflict(PlatformError):
@@ -121,6 +127,7 @@ def error_body(error: PlatformError, context: RequestContext) -> dict[str, Any]:
     """Return the JSON body of an error response."""
     shows_details = context.reads or error.public is None
     return {
+        **error.fields,  # First, because a dead letter stores only the start of a response.
         "error": error.message if shows_details else error.public,
         "error_type": error.error_type,
         "details": list(error.details) if shows_details else [],
@@ -161,4 +168,4 @@ def raise_routing_error(request: Request, error: Exception) -> NoReturn:
     """Starlette exception handler that converts a 404 or 405 to a PlatformError."""
     if isinstance(error, HTTPException) and error.status_code == MethodNotAllowed.status:
         raise MethodNotAllowed((error.headers or {}).get("Allow", ""))
-    raise NotFound("no route exists at this path; send events to POST /")
+    raise RouteNotFound("no route exists at this path; send events to POST /")

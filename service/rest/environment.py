@@ -21,6 +21,7 @@ from automation.functions.environment_status import EnvironmentObservations, env
 from automation.functions.isolation_status import OFF, UNKNOWN
 from automation.functions.lost_outcomes import LostOutcomes
 from automation.functions.missed_work import DeadLetterReport
+from automation.functions.trigger_status import DeliveryProblem
 from automation.outbox.cloudevents import probe_event
 from automation.outbox.sinks import EventRejected, EventSink
 from automation.periodic.task_failures import SharedTaskFailures
@@ -112,7 +113,7 @@ class EnvironmentStatus:
         """Send the Broker an event without subscribers. Return the error, or an empty string."""
         return await self._probe(lambda: self._broker.send(probe_event(self._system)))
 
-    async def find_unready_triggers(self) -> list[str]:
+    async def find_unready_triggers(self) -> list[DeliveryProblem]:
         """Return why each of the platform's Triggers is not ready, or an empty list after a timeout."""
         return await _with_timeout(self._live_status.find_unready_triggers(), [])
 
@@ -263,7 +264,7 @@ def endpoints(
 
     async def broker(request: Request) -> Response:
         problem = await environment.probe_broker()
-        triggers = await environment.find_unready_triggers()
+        triggers = [each.why for each in await environment.find_unready_triggers()]
         return JSONResponse(
             {"takes_events": not problem, "why": problem or None, "unready_triggers": triggers}
         )

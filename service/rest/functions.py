@@ -299,7 +299,7 @@ async def require_function(function: FunctionId, describe: Describe) -> Function
     """Return a function's description. Raises NotFound."""
     description = await describe(function)
     if description is None:
-        raise NotFound(f"there is no function {function}; GET /functions lists all functions")
+        raise NotFound.for_unknown_function(function)
     return description
 
 

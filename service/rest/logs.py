@@ -96,7 +96,7 @@ def endpoints(
         function = function_from_path(request)
         with contextlib.suppress(DependencyUnavailable):  # Its pods' logs may still be available.
             if await live_status.describe(function) is None:
-                raise NotFound(f"there is no function {function}; GET /functions lists all functions")
+                raise NotFound.for_unknown_function(function)
         return log_response(service, function_logs, request, function)
 
     async def stage_log(request: Request) -> Response:

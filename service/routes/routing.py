@@ -18,7 +18,7 @@ from automation.durable.capability_keys import redact_keys
 from automation.errors import PlatformError
 from service.auth.tenant_scope import enforce_scope
 from service.auth.tokens import OPERATE, Holder, is_bearer
-from service.http.errors import AccessDenied, NotFound
+from service.http.errors import AccessDenied, RouteNotFound
 from service.http.throttle import Throttle
 from service.route_policy import ANONYMOUS, Port, RoutePolicy
 
@@ -172,7 +172,7 @@ def _count_request(request: Request, in_progress: FairSemaphore[None]) -> None:
         requesters.act_as(requesters.requester(request.path_params.get("third_party_id", "")))
 
 
-def _wrong_port_error(port_roles: tuple[Port, ...]) -> AccessDenied | NotFound:
+def _wrong_port_error(port_roles: tuple[Port, ...]) -> AccessDenied | RouteNotFound:
     """Return the error for a route that is served only on other ports.
 
     The Broker redelivers after a 404, but not after a 403. During an upgrade its events can arrive at the
@@ -180,7 +180,7 @@ def _wrong_port_error(port_roles: tuple[Port, ...]) -> AccessDenied | NotFound:
     """
     if port_roles == (Port.FUNCTIONS,):
         return AccessDenied("this port serves only requests from functions")
-    return NotFound("no route exists at this path on this port")
+    return RouteNotFound("no route exists at this path on this port")
 
 
 def redact_run_secrets(holder: Holder, response: Response) -> Response:

@@ -220,7 +220,9 @@ def build_log(status):
 
 
 def missing(name):
-    unknown = json_response(404, error=f"there is no function shop/{name}; GET /functions lists all")
+    unknown = json_response(
+        404, error=f"there is no function shop/{name}; GET /functions lists all", function=f"shop/{name}"
+    )
     return [unknown, json_response(functions=[HELLO])]
 
 

@@ -201,6 +201,8 @@ def test_ignored_handler_is_uploaded_wherever_it_is_declared(plane, tmp_path, op
     ("body", "kind"),
     [
         ({"error": "no route exists at this path", "error_type": "not_found"}, InvalidRequest),
+        ({"error": "reworded", "error_type": "route_not_found"}, InvalidRequest),
+        ({"error": "there is no run 'at this path'", "error_type": "not_found"}, NotFound),
         ({}, Unavailable),
     ],
 )

@@ -215,8 +215,9 @@ def test_secret_check_times_out(service, kubectl, monkeypatch):
 @cases(f'secret "{SECRET}" not found', f"couldn't find key KEY in Secret ns/{SECRET}")
 def test_missing_secret_in_rollout_suggests_command(kubelet_message, platform, cli):
     failure = f"the container cannot be started: {kubelet_message}"
-    aborted = {"given_up": {"revision": 1, "restored": 1, "failure": failure}}
-    for state in (rollout(failure=failure), rollout(waits=failure), aborted):
+    failed = {"failure": failure, "failure_kind": "secret_missing"}
+    aborted = {"given_up": {"revision": 1, "restored": 1, **failed}}
+    for state in (rollout(**failed), rollout(waits=failure, waits_kind="secret_missing"), aborted):
         platform.overrides["shop/hello"] = state
         assert cli("describe hello").err == containing("next: kn-lambda secret set shop/hello KEY\n")
         assert cli("restart hello --timeout 5s").err == containing(": kn-lambda secret set shop/hello KEY\n")

@@ -270,7 +270,7 @@ async def test_rejects_other_methods_and_paths(client, automation):
         response = await client.request(method, "/events", **binary())
         assert ("allowed: POST" in error_text(response, 405), response.headers["allow"]) == (True, "POST")
     for path in ("/nowhere", "/events/", "/%2e%2e/", "/%2Fevents", "/metrics/x"):
-        assert error_text(await client.post_event(binary(), path), 404).startswith("not_found: ")
+        assert error_text(await client.post_event(binary(), path), 404).startswith("route_not_found: ")
 
     assert automation.events == []
 

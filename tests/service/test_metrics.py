@@ -167,7 +167,8 @@ async def test_request_labels_never_come_from_senders(serve):
     http_requests_total{method="GET",path="/functions/{third_party_id}/{parser_id}",status="403"} 1.0
     http_request_duration_seconds_count{method="POST",path="/events"} 2.0
     cloudevents_received_total{mode="binary",type="unknown"} 1.0
-    errors_total{error_type="not_found"} 2.0
+    errors_total{error_type="not_found"} 1.0
+    errors_total{error_type="route_not_found"} 1.0
     """
     assert (missing_lines(lines, text), "made" in text, "BREW" in text) == (set(), False, False)
     assert serve().metric("http_requests_total", method="POST", path="/events", status="200") is None

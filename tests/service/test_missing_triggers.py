@@ -83,7 +83,8 @@ async def test_shared_triggers_replace_those_of_each_type(make):
     world = make(settings={"environment": "dev"})
     use_triggers(world, {BUILD_RESULTS: None, naming.COMMANDS_TRIGGER: None})
     (problem,) = await world.automation.live_status.find_unready_triggers()
-    assert naming.COMMANDS_TRIGGER in problem
+    assert naming.COMMANDS_TRIGGER in problem.why
+    assert problem.is_missing
 
 
 @pytest.fixture

@@ -58,8 +58,10 @@ async def fill_room(world):
 async def test_outcome_that_is_gone_is_a_dead_letter_of_its_function(world, backend):
     backend.error = EventRejected("gone", 410)
 
-    assert (await deliver(world)).status_code == 400
+    response = await deliver(world)
 
+    assert response.status_code == 400
+    assert response.text.startswith('{"callback":{"function":"tp1/p1","status":410}')
     (letter,) = (await client_of(world).json("/api/dlq/letters?filter=tenant=tp1"))["letters"]
     assert (display.function_of(letter), letter["cause"], letter["category"]) == (
         "tp1/p1",

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from automation.events.configuration import RolloutPolicy, SecretVariable
 from automation.functions.drift import CHANGED, GONE, MASKED, DriftedResource, drifted_resources
+from automation.functions.failure_kinds import FailureKind
 from automation.functions.inputs import RolloutObserved
 from automation.functions.plan_model import Difference, Step
 from automation.functions.state import Shutdown
@@ -73,15 +74,15 @@ def test_restoration_action_depends_on_remains(function, left, action, why):
 
 
 @cases(
-    ("the image r@1 cannot be pulled: not found", Action.BUILD),
-    ("the image r@1 cannot be pulled: no image 'r@1' in the local store; build it first", Action.BUILD),
-    ('Unable to fetch image "r@1": GET https://r/v2: MANIFEST_UNKNOWN: manifest unknown', Action.BUILD),
-    ("the image r@1 cannot be pulled: no such host", Action.WAIT),
-    ("the container cannot be started: secret not found", Action.WAIT),
+    (FailureKind.IMAGE_MISSING, Action.BUILD),
+    (FailureKind.IMAGE_PULL, Action.WAIT),
+    (FailureKind.SECRET_MISSING, Action.WAIT),
+    (FailureKind.OTHER, Action.WAIT),
 )
-def test_pull_error_marks_image_as_missing(message, action):
+def test_pull_error_marks_image_as_missing(kind, action):
     remains = SurvivingResources(
-        seen=RolloutObserved(number=1, ready=False, message=message), code=STORED_CODE
+        seen=RolloutObserved(number=1, ready=False, message="cannot be pulled: not found", kind=kind),
+        code=STORED_CODE,
     )
     assert background_restoration.plan_restoration(STARTS.state, remains).action is action
     assert (

@@ -121,7 +121,7 @@ def test_healthy_function_is_ready(found, seen):
 
 
 BROKEN, ROLLED_BACK_MESSAGE = "revision 4 failed", "revision 2 was aborted and rolled back to revision 1"
-UNPULLED = changed(ROLLED_BACK, "given_up", failure="the image i cannot be pulled")
+UNPULLED = changed(ROLLED_BACK, "given_up", failure="the image i cannot be pulled", failure_kind="image_pull")
 CRASHES, MISSPELT = (changed(STARTS, "rollout", failure=one) for one in ("exit code 1", SYNTAX))
 QUEUED = changed(BUILDS, "build", status="queued", queue={"position": 2, "waiting": 5})
 EXPOSED = describe(replace(healthy_state(), exposure=EXPOSURE))

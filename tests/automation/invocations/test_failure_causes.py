@@ -1,13 +1,16 @@
 """What the cluster adds to the outcome of a dead letter."""
 
 import asyncio
+import base64
+import json
 import time
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from automation.callbacks.failure_causes import FailureCauses
-from automation.dead_letters.causes import INTERRUPTED
+from automation.consumer.function_responses import forbid_retries
+from automation.consumer.http_client import HttpResponse
 from automation.dead_letters.outcomes import build_local_outcome
 from automation.events.field_readers import header_attributes
 from automation.events.parser import parse
@@ -30,6 +33,7 @@ EVENT = {
     "source": "network.notifi.tp1",
     "subject": "parser1",
 }
+INTERRUPTED = "the connection to the function was lost, as after a crash"
 EVICTION = {"reason": "Evicted", "message": 'Usage of EmptyDir volume "tmp" exceeds the limit "2Gi". '}
 
 
@@ -50,8 +54,9 @@ class Cluster:
         self.pods[:] = [define_pod({"name": "function", "state": ended}, **status)]
         self.causes.process_exits.run_once(lambda: False)
 
-    async def fail(self, status, **forged):
-        event = build_local_outcome(EVENT | {"knativeerrorcode": str(status)}, b"{}", REAL.now())
+    async def fail(self, status, response=b"", **forged):
+        failure = {"knativeerrorcode": str(status), "knativeerrordata": base64.b64encode(response).decode()}
+        event = build_local_outcome(EVENT | failure, b"{}", REAL.now())
         attributes = header_attributes(event.headers) | forged
         notice = parse(attributes, response_json(event), correlation_id="c", traceparent=None)
         return await self.causes.explain(factories.with_meta(notice, is_from_broker=True), notice.outcome)
@@ -102,6 +107,26 @@ async def test_missing_capacity_is_not_the_handlers_failure(status):
         "SYSTEM_ERROR",
         f"the function is waiting for capacity: {NO_NODE}",
     )
+
+
+@cases(INTERRUPTED, "the last attempt failed with status 503")
+async def test_error_of_a_handler_is_not_taken_for_that_of_a_proxy(message):
+    cluster = Cluster(PENDING)
+    cluster.report_exit()
+    response = json.dumps({"error": {"code": "RUNTIME_ERROR", "message": message}}).encode()
+
+    outcome = await cluster.fail(500, response)
+
+    assert (outcome.code, outcome.error) == ("RUNTIME_ERROR", message)
+    cluster.record.assert_not_called()
+
+
+async def test_crash_is_named_if_the_function_has_no_retries():
+    cluster = Cluster()
+    cluster.report_exit()
+    response = forbid_retries(HttpResponse(502, {}, b"EOF"))
+    outcome = await cluster.fail(response.status, response.body)
+    assert outcome.error.startswith("the function exited during this invocation: out of memory")
 
 
 async def test_timeout_of_a_running_instance_stays_a_timeout():

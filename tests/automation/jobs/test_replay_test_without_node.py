@@ -1,7 +1,6 @@
 """Tests for a replay test whose pod cannot be scheduled."""
 
 from automation.functions.conditions import Reason
-from automation.functions.error_texts import NOT_RUN_PREFIX
 from automation.functions.inputs import ReplayTestEnded
 from automation.functions.replay_verdicts import Verdict
 from automation.functions.status import status_of
@@ -18,7 +17,7 @@ async def test_status_shows_scheduling_reason_and_offers_retry(make_world):
     world.clock.forward(seconds=6)
     assert status_of(world.describe()).first(Reason.TRYING).cause == WHY
 
-    ended = ReplayTestEnded(id=world.recorded.replay_test.id, verdict=Verdict(failure=NOT_RUN_PREFIX + WHY))
+    ended = ReplayTestEnded(id=world.recorded.replay_test.id, verdict=Verdict.not_run(WHY))
     world.automation.process_observation(world.function, ended)
     assert status_of(world.describe()).first(Reason.TRIED).remedies[0].command == "deploy --replay-test"
     assert world.specify(image="registry.test/other:2", tries=True).status == "held"

@@ -29,6 +29,9 @@ def crash(state="CrashLoopBackOff", started=-6, restarts=1, unready=0, proxy=Fal
     delay_not_reported_yet=crash("terminated"),
     too_brief_for_the_kubelet=crash(unready=-9, proxy=True),
     own_server=crash(log=log_fatal("the function's server exited with status 137")),
+    own_server_panics=crash(
+        log="panic: no block\n" + log_fatal("the function's server exited with status 2")
+    ),
     restarted_before=crash(image=f"registry.test:5000/fn:restart-0@{DIGEST}"),
     unresolved_tag=crash(image="registry.test:5000/fn:latest"),
 )

@@ -9,6 +9,7 @@ import pytest
 
 from automation.events.configuration import Configuration, Durable, RolloutPolicy
 from automation.events.model import FunctionPromote
+from automation.functions.failure_kinds import FailureKind
 from automation.functions.inputs import ServiceLost
 from automation.rollouts.rollout_watcher import service_observation
 from components.settings.functions import FunctionSettings
@@ -72,11 +73,11 @@ def test_route_drops_only_failed_durable_revisions(site):
 
 
 @pytest.mark.parametrize(
-    ("failure", "is_tagged"), [("exit code 1", False), ("9 of 20 calls failed, more than 5 %", True)]
+    ("kind", "is_tagged"), [(FailureKind.OTHER, False), (FailureKind.FAILED_INVOCATIONS, True)]
 )
-def test_abandoned_revision_keeps_tag_only_if_running(site, failure, is_tagged):
+def test_abandoned_revision_keeps_tag_only_if_running(site, kind, is_tagged):
     site.run(DURABLE)
-    assert replace(site.recorded.deployment, failure=failure).is_tagged == is_tagged
+    assert replace(site.recorded.deployment, failure="failed", failure_kind=kind).is_tagged == is_tagged
 
 
 @pytest.mark.parametrize("configuration", [STEPS, replace(STEPS, durable=Durable())])

@@ -95,6 +95,8 @@ async def test_missing_resources_return_404(client):
         *(("POST", f"/runs/{resource_id}/retry") for resource_id in runs),
     ]:
         assert error_text(await client.request(method, path), 404).startswith("not_found: ")
+    for path in ("/functions/acme/nobody", "/functions/acme/nobody/restore"):
+        assert (await client.get(path)).json()["function"] == "acme/nobody"
     assert "set DEAD_LETTERS_URL" in error_text(await client.get("/api/dlq"), 404)
 
 
