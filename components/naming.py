@@ -115,6 +115,10 @@ USAGE: Final = "usage/"
 """Prefix of the hourly usage of tenants, in the bucket of functions' stacks."""
 TEMPORARY_STAGES: Final = "temporary-stages/"
 """Prefix of the empty objects that record when stages expire, in the bucket of functions' stacks."""
+DELETED_SECRETS: Final = "deletions/secrets/"
+"""Prefix of the proofs that a deletion may delete secrets. No restore writes them."""
+REPLACED_FUNCTIONS: Final = "deletions/replaced/"
+"""Prefix of the markers of functions whose deleted predecessors still have data."""
 FORM_RESULTS: Final = "runs/console/"
 """The results of the console's forms. They can contain credentials, so backups omit them."""
 
@@ -122,6 +126,8 @@ LONG_TERM: Final = (
     ALERTS,
     AUDIT_EVENTS,
     DELAYED_EVENTS,
+    DELETED_SECRETS,
+    REPLACED_FUNCTIONS,
     DURABLE_RUNS,
     NAME_CLAIMS,
     RETAINED_BUILDS,

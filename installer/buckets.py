@@ -12,7 +12,7 @@ import botocore.session
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
-from components.naming import EVENT_DATA, FORM_RESULTS
+from components.naming import DELETED_SECRETS, EVENT_DATA, FORM_RESULTS
 from engine.cli.exit_codes import CliError
 from installer.backup_file import Backup, Entry, Writer
 from kn_common.state_storage.s3_retries import error_code
@@ -108,7 +108,11 @@ class Buckets:
         for _ in range(2):
             locations = [location for location in self.list_etags() if location not in seen]
             seen.update(locations)
-            locations = [(bucket, key) for bucket, key in locations if not key.startswith(FORM_RESULTS)]
+            locations = [
+                (bucket, key)
+                for bucket, key in locations
+                if not key.startswith((FORM_RESULTS, DELETED_SECRETS))
+            ]
             for location, download in zip(locations, self._map(self._download, locations), strict=True):
                 if download:
                     headers, content = download

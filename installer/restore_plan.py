@@ -131,6 +131,8 @@ class _Comparison:
         """Yield the objects of the backup that must not be restored."""
         saved = self._saved
         yield from map(saved.locate, chain(self._find_expiries(), self._find_finished_work()))
+        # The function may have been restored since, and need its secrets.
+        yield from map(saved.locate, saved.keys(naming.DELETED_SECRETS))
         yield from self._find_by_name(set(self._find_outdated_stacks()))
         for tenant in self._replaced:
             yield from map(saved.locate, chain.from_iterable(stored_data.find_keys(saved, tenant)))

@@ -139,6 +139,7 @@ class FunctionJson(FunctionIdJson, ObservationsJson):
     desired_at: str | None
     deleted_at: str | None
     deleted_revision: int | None
+    history_since: str | None
     build: LatestBuildJson | None
     revision: int | None
     rollback_revision: int | None
@@ -199,7 +200,13 @@ class LastReleaseJson(TypedDict, total=False):
     last_release: ReleaseJson
 
 
-class FunctionSummaryJson(FunctionIdJson, QuotaUsageJson, FailureCountsJson, LastReleaseJson):
+class HistoryJson(TypedDict, total=False):
+    """When a listed function's own history begins, if it has followed a deletion."""
+
+    history_since: str
+
+
+class FunctionSummaryJson(FunctionIdJson, QuotaUsageJson, FailureCountsJson, LastReleaseJson, HistoryJson):
     """An entry of the list of functions."""
 
     phase: str

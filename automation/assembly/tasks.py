@@ -14,7 +14,7 @@ module sets its interval. The tasks:
 - rescan deployed images
 - delete unused images and expired objects, and keep room on the in-cluster storage
 - reject expired plans
-- delete expired stages
+- delete expired stages, and the data of deleted functions whose names were reused
 - suspend, resume and delete tenants
 - restart functions after a change of secrets, and restore the previous values if that fails
 - send the events of missed schedules
@@ -60,7 +60,7 @@ from automation.outbox.sinks import GuardedSink
 from automation.periodic.periodic_tasks import BUILDS, LOGS, REPLAY_TESTS, ROLLOUTS, RUNS, SCANS, PeriodicTask
 from automation.periodic.task_failures import SHARE_SECONDS
 from automation.periodic.task_leases import TaskLease
-from automation.policies import secret_rotation
+from automation.policies import deleted_data, secret_rotation
 from automation.provenance.image_scanner import SCAN_SECONDS, ImageScanner
 from automation.quotas import tenant_records
 from automation.repair.container_restarts import RESTART_CHECK_SECONDS, ContainerRestarts
@@ -321,6 +321,7 @@ def create_periodic_tasks(automation: Automation, deps: Dependencies) -> list[Pe
         ),
         PeriodicTask(held_event_expiry.TASK, held_expiry.run_once, held_event_expiry.CHECK_SECONDS),
         PeriodicTask(deletion.TASK, automation.tenant_deletions.run_once, deletion.CHECK_SECONDS),
+        PeriodicTask(deleted_data.TASK, automation.deleted_data.run_once, deleted_data.CHECK_SECONDS),
         PeriodicTask("expired stages", automation.stages.delete_expired, stage_manager.EXPIRY_SECONDS),
         PeriodicTask(audit_log.TASK, automation.audit_log.send_stored, audit_log.AUDIT_SECONDS),
         PeriodicTask(

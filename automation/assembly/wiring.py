@@ -44,6 +44,7 @@ from automation.periodic.periodic_tasks import LOGS, PeriodicTasks
 from automation.periodic.task_failures import SharedTaskFailures
 from automation.periodic.task_leases import TaskLease
 from automation.policies import secret_rotation
+from automation.policies.deleted_data import DeletedData
 from automation.policies.secret_rotation import SecretRotation
 from automation.provenance.store import ProvenanceQueries
 from automation.repair.drift_checker import DriftChecker
@@ -139,7 +140,7 @@ def create_automation(deps: Dependencies) -> Automation:
     )
     require_owner = deps.secret_owners.require_for_function
     automation.secrets = close_first(
-        FunctionSecrets(deps.secret_storage, deps.objects, deps.quotas, require_owner, system)
+        FunctionSecrets(deps.secret_storage, deps.objects, deps.quotas, require_owner, deps.state, system)
     )
     continue_rotations = partial(start_task, secret_rotation.TASK)
     automation.secret_rotation = close_first(
@@ -204,6 +205,10 @@ def create_automation(deps: Dependencies) -> Automation:
         objects=deps.objects,
     )
     automation.statistics = close_first(InvocationStatistics(deps.calls, system) if deps.calls else None)
+    automation.deleted_data = DeletedData(
+        deps, automation.secrets, automation.backlogs.purge_dead_letters, automation.statistics
+    )
+    deps.observers += (automation.deleted_data,)
 
     # Invocations.
     automation.subscriptions = SubscriptionWatcher(

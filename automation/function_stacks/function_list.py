@@ -312,6 +312,8 @@ def summary(state: FunctionState) -> FunctionSummaryJson:
         del entry["secrets"]
     if not entry["runtime"]:
         del entry["runtime"]
+    if since := description["history_since"]:
+        entry["history_since"] = since
     if state.application:
         entry["application"] = state.application
     if known_releases := releases.list_releases([state]):

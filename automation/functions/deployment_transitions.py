@@ -28,7 +28,7 @@ from automation.functions.drift import GONE, Drift
 from automation.functions.inputs import DriftHeal, DriftObserved, Promotion
 from automation.functions.reconfiguration import configure, reconfigure, resolve_handler
 from automation.functions.replies import Decision
-from automation.functions.state import DeletedFunction, FunctionState, Phase
+from automation.functions.state import ALL_HISTORY, DeletedFunction, FunctionState, Phase
 from automation.functions.transition import InvalidTransition, Transition
 
 
@@ -138,6 +138,10 @@ def delete(transition: Transition) -> Decision:
         desired_at=transition.time,
         deleted_at=transition.now,
         removed=removed or state.removed,
+        # A secret that was stored while no function existed is meant for the next one.
+        deleted_secrets=state.deleted_secrets if state.is_gone else transition.request.secret_versions,
+        predecessor_secrets=state.predecessor_secrets,
+        history_since=state.history_since,
         handled=state.handled,
         known=state.known,
     )
@@ -204,7 +208,8 @@ def restore_deleted(transition: Transition) -> Decision:
         )
         raise InvalidEvent(f"cannot roll back {state.function}: it is {state.phase}; {remedy}")
     revived = replace(state, desired_at=transition.time, deleted_at=None, removed=None)
-    revived = replace(revived, strict_wrappers=removed.strict_wrappers)
+    revived = replace(revived, strict_wrappers=removed.strict_wrappers, deleted_secrets=())
+    revived = replace(revived, history_since=state.history_since or ALL_HISTORY)
     restored = replace(removed.deployment, restored=0, reason=transition.reason or "restored after deletion")
     state = rollouts.start_rollout(transition, revived, restored)
     return transition.commit(state, _with_access_warning(replies.rolled_back(state), transition.state, state))

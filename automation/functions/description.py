@@ -23,6 +23,7 @@ from automation.events.scan_policy import Exposure
 from automation.functions import public_access, revisions, texts
 from automation.functions.drift import Drift
 from automation.functions.state import (
+    ALL_HISTORY,
     Author,
     Build,
     Deployment,
@@ -38,6 +39,7 @@ def describe(state: FunctionState) -> FunctionJson:
 
     Times are RFC 3339 in UTC. Revisions and events are listed newest first.
     """
+    since = state.history_since or ALL_HISTORY
     return {
         **state.function.as_json(),
         "phase": state.visible_phase.value,
@@ -62,7 +64,8 @@ def describe(state: FunctionState) -> FunctionJson:
         "stopped": state.is_stopped,
         "managed_by": state.managed_by or None,
         "application": state.application or None,
-        "events": [_event(handled) for handled in reversed(state.handled)],
+        "events": [_event(handled) for handled in reversed(state.handled) if handled.at >= since],
+        "history_since": _format_optional_time(state.history_since),
         **ObservationsJson(),  # `LiveStatus` adds these keys.
     }
 

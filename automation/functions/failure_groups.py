@@ -124,7 +124,9 @@ def is_inherited(run: RunJson, description: FunctionJson) -> bool:
 
 
 def predates_function(at: datetime.datetime, description: FunctionJson) -> bool:
-    """Return whether a time is before a function's first revision."""
+    """Return whether a time is before a function's creation. A rollback of its deletion is none."""
+    if since := description["history_since"]:
+        return at < datetime.datetime.fromisoformat(since)
     if not description["revisions"]:
         return description["phase"] != "deleted"
     oldest = description["revisions"][-1]

@@ -139,6 +139,8 @@ class EventInput:
     """The original sender, if this event approves a pending plan. Otherwise empty."""
     awaited: frozenset[int] = frozenset()
     """Numbers of the revisions that have unfinished durable runs."""
+    secret_versions: tuple[str, ...] = ()
+    """For a deletion, the versions of the function's own secrets that the platform has stored."""
     differing_calls: int | None = None
     """As in Trial."""
     passes_replay_test: bool = False

@@ -220,10 +220,6 @@ def _traffic_lines(before: FunctionState, after_build: FunctionState) -> Iterato
             text = f"the function (revision {old.number})"
             runs = "; queued runs are cancelled, and running ones finish" if before.jobs else ""
             yield SummaryLine(about="deletes", text=text + runs, attention=True)
-            if old.configuration.secrets:
-                yield SummaryLine(
-                    about="keeps", text="its secrets, which a new function of this name can use"
-                )
         return
     name = f"revision {new.number}"
     if old and old.number == new.number:

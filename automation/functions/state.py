@@ -31,6 +31,8 @@ from components.manifests.invocation_records import RecordSupport
 
 STORED_AS: Final = "stored_as"
 """Field metadata with the name that records have for a field, if that is not the field's own."""
+ALL_HISTORY: Final = datetime.datetime.fromtimestamp(0, datetime.UTC)
+"""The `history_since` of a restored function that has replaced no other."""
 
 
 class BuildStatus(enum.StrEnum):
@@ -562,6 +564,12 @@ class FunctionState:
     deleted_at: datetime.datetime | None = None
     removed: DeletedFunction | None = None
     """The function before its deletion. None if it is not deleted or never ran."""
+    deleted_secrets: tuple[str, ...] = ()
+    """The versions of its own secrets at its deletion. They count only while it is deleted."""
+    predecessor_secrets: tuple[str, ...] = ()
+    """The same for the deleted functions whose name it has taken."""
+    history_since: datetime.datetime | None = None
+    """Earlier runs, events and logs belong to a deleted function. None if it has followed no deletion."""
     handled: tuple[HandledEvent, ...] = ()
     """Last handled events, oldest first."""
     known: tuple[EventDigests, ...] = ()
@@ -641,6 +649,11 @@ class FunctionState:
     def is_gone(self) -> bool:
         """Whether the function does not exist or is deleted."""
         return self.phase in (Phase.ABSENT, Phase.DELETED)
+
+    @property
+    def ended_secrets(self) -> tuple[str, ...]:
+        """The versions of secrets that no new revision may use. See `secret_values.list_versions`."""
+        return (*self.predecessor_secrets, *(self.deleted_secrets if self.deleted_at else ()))
 
     @property
     def visible_phase(self) -> Phase:

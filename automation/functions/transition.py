@@ -127,13 +127,16 @@ class Transition:
     def accept(self, spec: Spec) -> FunctionState:
         """Return the state with what takes effect as soon as a change arrives, whatever becomes of it.
 
-        Earlier events are outdated, a deletion is undone, and a public address that the spec lacks is closed.
-        An upgrade outdates nothing, so that a change which is still on its way supersedes it.
+        Earlier events are outdated, a new function replaces a deleted one, and a public address that the spec
+        lacks is closed. An upgrade outdates nothing, so that a change still on its way supersedes it.
         """
         event = self.request.event
         if isinstance(event, FunctionDeploy) and event.upgrade:
             return replace(self.state, pending_approval=None)  # Only its own can be pending.
         state = replace(self.state, desired_at=self.time, deleted_at=None, removed=None)
+        if self.state.deleted_at:
+            ended = self.state.deleted_secrets or self.state.predecessor_secrets
+            state = replace(state, history_since=self.now, predecessor_secrets=ended, deleted_secrets=())
         if isinstance(event, FunctionDeploy) and event.has_source:
             application = event.application.id if event.application else state.application
             state = replace(

@@ -100,6 +100,7 @@ class InvocationCounter:
             median=[quantile(0.5, minute.calls) for minute in minutes],
             slow=[quantile(0.95, minute.calls) for minute in minutes],
             instances=[len(minute.pods) for minute in minutes],
+            has_deleted=False,
         )
 
     def day(self) -> DailyCounts:
@@ -113,8 +114,18 @@ class InvocationCounter:
                     counts.errors[hour] += count if status == "error" else 0
         started_at = datetime.datetime.fromtimestamp(self._started_at, datetime.UTC)
         return DailyCounts(
-            functions=functions, since=started_at if self._clock() - self._started_at < HOURS * 3600 else None
+            functions=functions,
+            since=started_at if self._clock() - self._started_at < HOURS * 3600 else None,
+            has_deleted=False,
         )
+
+    def forget(self, function: FunctionId) -> None:
+        """Drop the counts of a deleted function, because a new one has its name."""
+        with self._lock:
+            self._intervals.pop(function, None)
+            for sums in self._sums.values():
+                for key in [key for key in sums if key[0] == function]:
+                    del sums[key]
 
     def close(self) -> None:
         self._instances.close()

@@ -2,8 +2,9 @@
 
 import asyncio
 import datetime
+import math
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, Generic, Protocol, TypeVar
 
 from automation.concurrency.requesters import PLATFORM, requester
@@ -44,6 +45,20 @@ class History:
     slow: Points
     """95th percentile of the duration in seconds."""
     instances: Points
+    has_deleted: bool = True
+    """Whether it may include a deleted function of the same name."""
+
+    def omit_before(self, since: str | None) -> "History":
+        """Return the statistics from a function's `history_since` on."""
+        names = ("calls", "errors", "median", "slow", "instances") if self.has_deleted else ()
+        points: dict[str, Any] = {name: _omit_before(getattr(self, name), 60, since) for name in names}
+        return replace(self, **points)
+
+
+def _omit_before(points: Points, seconds: int, since: str | None) -> list[float]:
+    """Clear the intervals that began before a time, because metrics know a function only by its name."""
+    age = (REAL.now() - datetime.datetime.fromisoformat(since)).total_seconds() if since else math.inf
+    return [value if (len(points) - index) * seconds <= age else 0.0 for index, value in enumerate(points)]
 
 
 def _zero_hours() -> list[float]:
@@ -67,6 +82,13 @@ class DailyCounts:
     """The functions that were invoked, by Kubernetes name."""
     since: datetime.datetime | None = None
     """When counting began, if within the last 24 hours."""
+    has_deleted: bool = True
+    """As in History."""
+
+    def select(self, name: str, since: str | None) -> HourlyCounts:
+        """Return a function's counts from its `history_since` on."""
+        counts, since = self.functions.get(name) or HourlyCounts(), since if self.has_deleted else None
+        return HourlyCounts(_omit_before(counts.calls, 3600, since), _omit_before(counts.errors, 3600, since))
 
 
 class StatisticsSource(Protocol):
@@ -104,6 +126,10 @@ class InvocationStatistics:
         Raises PlatformError.
         """
         return await self._get(None, self._source.day)
+
+    def clear_cache(self) -> None:
+        """Drop all results. Any thread may call it."""
+        self._queries = {}
 
     def close(self) -> None:
         """Stop all queries. The source stays open."""

@@ -54,6 +54,7 @@ from automation.plans.approval_gate_tracker import ApprovalGates
 from automation.plans.code_changes import compare_code
 from automation.plans.pending_plan_index import PendingPlanIndex
 from automation.ports import DeploymentEngine, SourceStore
+from automation.secrets.function_secrets import secret_name_of
 from automation.settings import AutomationSettings
 from automation.source import build_context
 from automation.updates.collaborators import Proposal
@@ -191,11 +192,28 @@ class PlannedEvent:
         return (
             *changes,
             *compare_with_stable(self.before, self.final_state, self.stable_code, cpu_limit),
+            *self._secret_lines(),
             *list_next_times(self.before, self.final_state, self._now),
             *self._superseded_lines(),
             *self._replay_test_lines(),
             *self._quota_lines(),
         )
+
+    def _secret_lines(self) -> Iterator[SummaryLine]:
+        """Name the secrets that end with a function, and those of its own that stay."""
+        if self.before.is_gone or not self.state.deleted_at:
+            return
+        ended = {version.split(".", 2)[2] for version in self.state.deleted_secrets}
+        if ended:
+            text = (
+                f"its secrets {', '.join(sorted(ended))}, after 24 hours or once a new function of this name "
+                "is ready, unless another function references them"
+            )
+            yield SummaryLine(about="deletes", text=text, attention=True)
+        own, variables = secret_name_of(self.before.function), self.before.configuration.secrets
+        if kept := sorted({each.key for each in variables if each.secret == own} - ended):
+            text = f"its secrets {', '.join(kept)}, which a new function of this name can use"
+            yield SummaryLine(about="keeps", text=text)
 
     def _superseded_lines(self) -> Iterator[SummaryLine]:
         """Describe the earlier changes that the event discards. No Kubernetes object stands for them."""

@@ -25,7 +25,7 @@ from automation.outbox.audit_log import AuditEntry, AuditLog
 from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.plans import approval_gate_tracker
 from automation.secrets import secret_values
-from automation.secrets.function_secrets import FunctionSecrets, secret_name_of, shared_owner
+from automation.secrets.function_secrets import FunctionSecrets, is_shared, secret_name_of, shared_owner
 from automation.secrets.secret_changes import (
     IN_PROGRESS,
     SET,
@@ -228,9 +228,10 @@ class SecretRotation:
         )
 
     async def _write(self, change: SecretChange, values: Mapping[str, bytes], *, dry_run: bool) -> None:
+        version = "" if is_shared(change.owner) else change.id
         async with self._audit_log.record(_change_entry(SET, change), dry_run=dry_run):
             await self._secrets.update(
-                change.owner, lambda data: secret_values.write(data, values), dry_run=dry_run
+                change.owner, lambda data: secret_values.write(data, values, version), dry_run=dry_run
             )
         if not dry_run:
             await self._supersede(f"{change.owner}/", change.keys)
@@ -307,7 +308,8 @@ class SecretRotation:
             change = after
         if change and change.status in IN_PROGRESS:
             return True
-        await self._secrets.update(marker.owner, lambda data: secret_values.discard(data, marker.id))
+        discard = partial(secret_values.discard, change=marker.id, keeps_versions=not is_shared(marker.owner))
+        await self._secrets.update(marker.owner, discard)
         await self._run(marker.owner, partial(self._store.close, marker))
         return False
 

@@ -18,7 +18,9 @@ from automation.events.model import FunctionDeploy, FunctionEvent, FunctionResta
 from automation.functions import admission, setting_layers, spec_changes
 from automation.functions.inputs import CodeRequest, EventInput, Promotion
 from automation.functions.spec import Spec
+from automation.functions.state import FunctionState
 from automation.functions.texts import abbreviate
+from automation.secrets import secret_values
 from automation.secrets.function_secrets import secret_name_of, shared_owner
 from automation.specs.archived_manifest import apply_manifest
 from automation.specs.variables import choose_secrets
@@ -29,7 +31,9 @@ def resolve(event: FunctionEvent, deps: Dependencies) -> tuple[FunctionEvent, li
     """Return the event to process, and notes for its reply. Raises PlatformError."""
     if isinstance(event, FunctionRestart):
         return replace(event, secret_sources=_choose_sources(event, deps)), []
-    if not (isinstance(event, FunctionDeploy) and _is_incomplete(event)):
+    if not isinstance(event, FunctionDeploy):
+        return event, []
+    if not (_is_incomplete(event) or _list_own_keys(event)):
         return event, []
     state = deps.state(event.function)
     if state.has_handled(event.meta):  # Its archive or its secrets may be gone by now.
@@ -52,14 +56,15 @@ def resolve(event: FunctionEvent, deps: Dependencies) -> tuple[FunctionEvent, li
             event, manifest_settings=frozenset() if event.specified_fields == ALL_FIELDS else None
         )
         notes += _check_missing_manifest(event, before, promoted, deps)
-    return _resolve_secrets(event, deps), notes
+    return _resolve_secrets(event, state, deps), notes
 
 
 def _choose_sources(event: FunctionRestart, deps: Dependencies) -> tuple[tuple[str, str], ...]:
     """Return the Secret for each variable of `spec.secrets` that has a value."""
     function = event.function
     own, shared = secret_name_of(function), secret_name_of(shared_owner(function.third_party_id))
-    variables = deps.state(function).configuration.secrets
+    state = deps.state(function)
+    variables = state.configuration.secrets
     keys = [each.key for each in variables if each.name == each.key and each.secret in (own, shared)]
     if not keys:
         return ()
@@ -67,7 +72,8 @@ def _choose_sources(event: FunctionRestart, deps: Dependencies) -> tuple[tuple[s
         deps.secret_owners.require_for_function(function, dry_run=True)
     except InvalidEvent:  # The Secret of that name is another function's.
         return ()
-    own_keys, shared_keys = deps.secret_storage.read(own), deps.secret_storage.read(shared)
+    own_keys = secret_values.omit_versions(deps.secret_storage.read(own), state.ended_secrets)
+    shared_keys = deps.secret_storage.read(shared)
     stored = [key for key in keys if key in own_keys or key in shared_keys]
     return tuple(choose_secrets(str(function), stored, own_keys).items())
 
@@ -114,21 +120,34 @@ def _list_unresolved_keys(event: FunctionDeploy) -> list[str]:
     return [variable.key for variable in admission.list_secret_variables(event) if not variable.secret]
 
 
-def _resolve_secrets(event: FunctionDeploy, deps: Dependencies) -> FunctionDeploy:
+def _list_own_keys(event: FunctionDeploy) -> set[str]:
+    own = secret_name_of(event.function)
+    return {variable.key for variable in admission.list_secret_variables(event) if variable.secret == own}
+
+
+def _resolve_secrets(event: FunctionDeploy, state: FunctionState, deps: Dependencies) -> FunctionDeploy:
     function, keys = event.function, _list_unresolved_keys(event)
-    if not keys:
+    if not (keys or (state.ended_secrets and _list_own_keys(event))):
         return event
     deps.secret_owners.require_for_function(function, dry_run=True)
     own, shared = (
         deps.secret_storage.read(secret_name_of(owner))
         for owner in (function, shared_owner(function.third_party_id))
     )
+    ended = secret_values.select_keys(own, state.ended_secrets)
+    if needed := [
+        key for key in ended if key in _list_own_keys(event) or (key in keys and key not in shared)
+    ]:
+        raise InvalidEvent(
+            f"the value of {', '.join(needed)} belongs to a deleted function of the same name; store one for "
+            f"{function.label}, and deploy again"
+        )
     if missing := [key for key in keys if key not in own and key not in shared]:
         raise InvalidEvent(
             f"spec.secrets: no value is stored for {', '.join(missing)}; store one for {function.label}, or "
             "a shared one for its tenant and stage, and deploy again"
         )
-    chosen = choose_secrets(str(function), keys, own)
+    chosen = choose_secrets(str(function), keys, own.keys() - ended)
 
     def complete(configuration: Configuration) -> Configuration:
         secrets = (replace(each, secret=each.secret or chosen[each.key]) for each in configuration.secrets)

@@ -2,12 +2,13 @@
 
 import datetime
 from collections.abc import Mapping
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import replace
 
 from automation.builds.preparation import PreparedContext
 from automation.dependencies import Dependencies
-from automation.events.model import FunctionDeploy, FunctionEvent, FunctionId, Reply
+from automation.errors import InvalidEvent
+from automation.events.model import FunctionDeploy, FunctionEvent, FunctionId, Reply, ServiceDelete
 from automation.functions import revisions, suspensions
 from automation.functions.inputs import CodeRequest, EventInput, Promotion
 from automation.functions.quota_usage import Usage, usage_of
@@ -17,6 +18,8 @@ from automation.plans import planner
 from automation.policies import event_admission
 from automation.quotas.jobs import read_running_jobs
 from automation.quotas.reservations import Amounts
+from automation.secrets import secret_values
+from automation.secrets.function_secrets import secret_name_of
 from automation.stages import promotion
 from automation.updates.collaborators import Collaborators, Proposal
 from automation.updates.event_processor import is_image_missing
@@ -69,7 +72,18 @@ class _Policies:
             request,
             differing_calls=deps.gates.max_differing_invocations(state.function),
             awaited=deps.open_runs.revisions(state.function) if may_evict_revision else frozenset(),
+            secret_versions=self._list_secret_versions(state)
+            if isinstance(request.event, ServiceDelete)
+            else (),
         )
+
+    def _list_secret_versions(self, state: FunctionState) -> tuple[str, ...]:
+        data = {} if state.is_gone else self._deps.secret_storage.read(secret_name_of(state.function))
+        if versions := secret_values.list_versions(data):
+            with suppress(InvalidEvent):  # The Secret of that name is another function's.
+                self._deps.secret_owners.require_for_function(state.function, dry_run=True)
+                return tuple(sorted(versions))
+        return ()
 
     def read_promotion(self, event: FunctionDeploy) -> Promotion | None:
         if event.promoted_from is None:

@@ -18,6 +18,7 @@ import json
 import logging
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from itertools import chain
 from typing import Any, Final
 
@@ -28,7 +29,7 @@ from automation.errors import PlatformError
 from automation.events.model import Event, FunctionId
 from automation.functions.program import history_settings_of
 from automation.functions.replay_verdicts import summarize
-from automation.functions.state import FunctionState
+from automation.functions.state import ALL_HISTORY, FunctionState
 from automation.logs.sources import PodLogs
 from automation.ports import ObjectStore
 from automation.runs import replay_selection
@@ -39,7 +40,7 @@ from automation.runs.invocation_records import (
     loads,
     merge_invocations,
 )
-from automation.runs.record import Run
+from automation.runs.record import Run, milliseconds
 from automation.runs.starts import summarize_starts
 from automation.runs.store import Query
 from automation.settings import AutomationSettings
@@ -172,6 +173,13 @@ class InvocationHistory:
             for result in results
         ]
 
+    def delete_until(self, state: FunctionState, until: datetime.datetime) -> None:
+        """Delete the invocations from before a time, and the report of their replay test."""
+        for key in (_recent_key(state.function), _key(state.function)):
+            self._store(key, replace(state, history_since=until), ())
+        if state.replay_test is None:
+            self._objects.delete(report_key(state.function))
+
     def before(self, old: FunctionState, new: FunctionState) -> None:
         """See UpdateObserver."""
 
@@ -203,8 +211,10 @@ class InvocationHistory:
 
     def _merge(self, state: FunctionState, invocations: Iterable[InvocationRecord]) -> list[InvocationRecord]:
         retention = datetime.timedelta(days=self._settings.storage.context_days)
+        since = milliseconds(state.history_since or ALL_HISTORY)
+        own = [invocation for invocation in invocations if invocation.at >= since]
         return merge_invocations(
-            invocations, history_settings_of(state.deployment, self._settings), self._now(), retention
+            own, history_settings_of(state.deployment, self._settings), self._now(), retention
         )
 
     def list_safely(self, function: FunctionId, at_least: int = 0) -> list[InvocationRecord]:

@@ -5,7 +5,7 @@ import datetime
 import heapq
 import logging
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import filterfalse, islice, takewhile
@@ -249,6 +249,43 @@ class RunStore:
         ]
         self.add(entries)
         return len(entries)
+
+    def delete_until(
+        self,
+        function: FunctionId,
+        until: datetime.datetime,
+        unfinished: Container[str],
+        locate_journal: Callable[[str], str],
+    ) -> Iterator[None]:
+        """Delete a function's runs from before a time. It yields after each, so that the caller can stop."""
+
+        def delete(run_id: str) -> None:
+            folders = [root + record.entries_prefix(run_id) for root in record.ROOTS]
+            keys = [key for folder in folders for key in self._objects.keys(folder)]
+            bodies = filter(None, (self._objects.get(key) for key in keys if key.endswith(".json")))
+            entries = list(map(Entry.loads, bodies))
+            old = [entry for entry in entries if entry.at < until]
+            # The same event may have been sent to the new function, and then has the same run.
+            is_shared = any(entry.at >= until and entry.index_keys for entry in entries)
+            own = (
+                [entry.key for entry in old]
+                if is_shared
+                else [*self._objects.keys(locate_journal(run_id)), *keys]
+            )
+            for key in (*(key for entry in old for key in entry.index_keys[1:]), *own, *indexed[run_id]):
+                self._objects.delete(key)
+
+        indexed = defaultdict[str, list[str]](list)
+        for root in record.ROOTS:
+            for key in self._objects.keys(f"{root}{record.BY_FUNCTION}{function}/"):
+                item = IndexEntry.of(key.removeprefix(root))
+                if item.at_ms < milliseconds(until) and item.run_id not in unfinished:
+                    indexed[item.run_id].append(key)
+        ids = iter(indexed)
+        while group := list(islice(ids, _THREADS)):
+            yield from self._threads.map(delete, group)
+        if indexed:
+            self.summaries.delete(function)
 
     def claim_retry(self, run: Run, entry: Entry) -> bool:
         """Store the entry of a retry. Return False if another retry has started since `run` was read."""

@@ -52,6 +52,10 @@ class SummaryStore:
         with self._system.executor(_READERS, "summaries") as threads:
             return dict(zip(functions, threads.map(self.read, functions), strict=True))
 
+    def delete(self, function: FunctionId) -> None:
+        """Delete a function's summary."""
+        self._objects.delete(_key(function))
+
     def select_failed(self, functions: Iterable[FunctionId]) -> list[FunctionId]:
         """Return those of the functions that have a summary."""
         if not (by_key := {_key(function): function for function in functions}):

@@ -12,10 +12,11 @@ from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.errors import InvalidEvent
 from automation.events.model import FunctionId
+from automation.functions.state import FunctionState
 from automation.ports import ObjectStore
 from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.reservations import Amounts
-from automation.secrets.secret_values import Data
+from automation.secrets.secret_values import Data, list_versions, select_keys, user_keys
 from components import naming, stages
 from components.settings.tenant_quotas import Quota
 from kn_common.system import REAL, System
@@ -60,9 +61,14 @@ def shared_owner(tenant: str) -> FunctionId:
     return FunctionId(tenant, _SHARED)
 
 
+def is_shared(owner: FunctionId) -> bool:
+    """Return whether an ID is the result of `shared_owner`."""
+    return owner.parser_id == _SHARED
+
+
 def secret_name_of(function: FunctionId) -> str:
     """Return the name of a function's own Secret, or of the shared Secret for `shared_owner`."""
-    if function.parser_id == _SHARED:
+    if is_shared(function):
         return naming.shared_secret(function.third_party_id)
     return naming.function_secret(function.third_party_id, function.parser_id)
 
@@ -84,23 +90,41 @@ class FunctionSecrets:
         objects: ObjectStore,
         quotas: TenantQuotas,
         require_owner: OwnerCheck,
+        get_state: Callable[[FunctionId], FunctionState],
         system: System = REAL,
     ) -> None:
         self._storage = storage
         self._objects = objects
         self._quotas = quotas
         self._require_owner = require_owner
+        self._get_state = get_state
         self._threads = BoundedExecutor(2, 16, "secret requests are in progress", system)
 
     async def inspect(self, function: FunctionId, describe: Callable[[Data], _T]) -> _T:
         """Return what `describe` finds in a function's Secret, such as its keys."""
         return await self._threads.run(lambda: describe(self._read(function)), requester(function.owner))
 
+    async def list_keys(self, function: FunctionId) -> tuple[list[str], list[str]]:
+        """Return the keys that a function has, and all that end with a deleted function of its name."""
+
+        def describe(data: Data) -> tuple[list[str], list[str]]:
+            if is_shared(function) or not list_versions(data):
+                return user_keys(data), []
+            state = self._get_state(function)
+            hidden = select_keys(data, state.predecessor_secrets)
+            return user_keys(data.keys() - hidden), select_keys(data, state.ended_secrets)
+
+        return await self.inspect(function, describe)
+
     async def update(
         self, function: FunctionId, edit: Callable[[Data], Data], *, dry_run: bool = False
     ) -> None:
         """Edit a function's Secret with one of the functions in `secret_values`."""
         await self._threads.run(lambda: self._update(function, edit, dry_run), requester(function.owner))
+
+    def update_blocking(self, function: FunctionId, edit: Callable[[Data], Data]) -> None:
+        """Like `update`, on the calling thread."""
+        self._update(function, edit, dry_run=False)
 
     async def delete_all(self, tenant_id: str, function_ids: Iterable[FunctionId] = ()) -> None:
         """Delete the shared Secret and the functions' Secrets of exactly this tenant ID. Idempotent.

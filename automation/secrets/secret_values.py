@@ -3,6 +3,9 @@
 While a change is in progress, the Secret holds its values under the keys `ROLE.CHANGE.KEY`, which no variable
 name can collide with. Each function below is therefore one atomic write of the Secret, and can be repeated.
 No value ever leaves the Secret.
+
+In a function's own Secret, the digest of a value stays after its change. It proves that the platform has
+stored the value. Its name is the value's version, which differs for each write, even of the same value.
 """
 
 import hashlib
@@ -69,9 +72,41 @@ def choose_versions(data: Data, values: Data) -> dict[str, str]:
     return {variable: choose(variable) for variable in values}
 
 
-def write(data: Data, values: Mapping[str, bytes | None]) -> Data:
-    """Set keys without keeping their previous values. None deletes a key."""
-    return _set(_without(data, (_NEXT,), keys=values), values)
+def list_versions(data: Data) -> dict[str, str]:
+    """Return the keys by their versions, for the current values that the platform has stored."""
+    return {
+        name: parts[2]
+        for name, digest in data.items()
+        if (parts := _split(name)) and parts[0] == _DIGEST and parts[2] in data
+        if digest == _digest(data[parts[2]]) and f"{_NEXT}.{parts[1]}.{parts[2]}" not in data
+    }
+
+
+def select_keys(data: Data, versions: Collection[str]) -> list[str]:
+    """Return the keys that nobody has written since they had these versions, sorted."""
+    current = list_versions(data)
+    return sorted({*current.values()} - {key for version, key in current.items() if version not in versions})
+
+
+def select_others(names: Iterable[str], keys: Collection[str]) -> list[str]:
+    """Return the names in a Secret without some keys and their versions, for a write from outside."""
+    others = _without(dict.fromkeys(names, b""), (_DIGEST,), keys=keys)
+    return [name for name in others if name not in keys]
+
+
+def omit_versions(data: Data, versions: Collection[str]) -> Data:
+    """Return a Secret's content without the keys of `select_keys`."""
+    return write(data, dict.fromkeys(select_keys(data, versions)))
+
+
+def write(data: Data, values: Mapping[str, bytes | None], change: str = "") -> Data:
+    """Set keys without keeping their previous values. None deletes a key. `change` gives them versions."""
+    digests = {
+        f"{_DIGEST}.{change}.{key}": _digest(value)
+        for key, value in values.items()
+        if change and value is not None
+    }
+    return {**_set(_without(data, (_NEXT, _DIGEST), keys=values), values), **digests}
 
 
 def stage(data: Data, change: str, values: Data) -> Data:
@@ -80,7 +115,11 @@ def stage(data: Data, change: str, values: Data) -> Data:
     Like `write`, it drops the staged values of earlier changes. One that was interrupted would otherwise
     overwrite the key when it continues.
     """
-    staged = dict(_without(data, (_NEXT,), keys=values))
+    # Without its staged value, the digest of a dropped change would count as a version.
+    dropped = {name.replace(_NEXT, _DIGEST, 1) for key, name in _find(data, _NEXT).items() if key in values}
+    staged = {
+        name: value for name, value in _without(data, (_NEXT,), keys=values).items() if name not in dropped
+    }
     for key, value in values.items():
         staged |= {f"{_NEXT}.{change}.{key}": value, f"{_DIGEST}.{change}.{key}": _digest(value)}
     return staged
@@ -125,9 +164,14 @@ def restore(data: Data, change: str, time: str) -> Data:
     return {**_set(data, values), **marks}
 
 
-def discard(data: Data, change: str) -> Data:
-    """Delete the values that a change has kept."""
-    return _without(data, (_NEXT, _PREVIOUS, _DIGEST), change=change)
+def discard(data: Data, change: str, *, keeps_versions: bool = False) -> Data:
+    """Delete the values that a change has kept. With `keeps_versions`, its versions replace earlier ones."""
+    own = _find(data, _DIGEST, change).values() if keeps_versions else ()
+    versions = {name: key for name, key in list_versions(data).items() if name in own}
+    remaining = _without(data, (_NEXT, _PREVIOUS, _DIGEST), change=change)
+    in_progress = {*_find(remaining, _NEXT), *_find(remaining, _PREVIOUS)}
+    remaining = _without(remaining, (_DIGEST,), keys={*versions.values()} - in_progress)
+    return {**remaining, **{name: data[name] for name in versions}}
 
 
 def _set(data: Data, values: Mapping[str, bytes | None]) -> Data:

@@ -8,6 +8,7 @@ together with the overflow in the dead-letter queue. The held events of a paused
 
 import asyncio
 import contextlib
+import datetime
 import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -93,6 +94,9 @@ class FunctionQueues(Protocol):
     def purge(self, function: FunctionId, queues: Sequence[str]) -> Purged:
         """Delete a function's overflow, and the events that wait in its queues."""
 
+    def purge_dead_letters(self, function: FunctionId, until: datetime.datetime) -> None:
+        """Delete a function's dead letters that were stored until a time."""
+
     def purge_outcomes(self, tenant: str, queue: str) -> int:
         """Delete a tenant's outcomes, and return the number of those that were in its queue."""
 
@@ -160,6 +164,11 @@ class Backlogs:
         """Return the numbers of dead letters. Raises PlatformError."""
         queues = self._find_queues()
         return queues.count_dead_letters() if queues else DeadLetterReport()
+
+    def purge_dead_letters(self, function: FunctionId, until: datetime.datetime) -> None:
+        """See FunctionQueues. Without access to the dead-letter service, nothing is deleted."""
+        if queues := self._find_queues():
+            queues.purge_dead_letters(function, until)
 
     async def report(self) -> DeliveryReport | None:
         """Return a recent report, or None if Triggers deliver new events. Raises PlatformError."""

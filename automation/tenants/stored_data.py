@@ -23,10 +23,13 @@ from automation.quotas import stage_expiries
 from automation.runs import dropped_records, invocation_history, record, summary_store
 from automation.secrets import secret_changes
 from automation.tenants import form_results, held_events
+from components import naming
 
 _GROUP_SIZE: Final = 1000
 """A tenant can have millions of held events, runs and logs, whose keys would not fit into memory."""
 _TENANT_KEYS: Final = (
+    TenantKeys(naming.DELETED_SECRETS),
+    TenantKeys(naming.REPLACED_FUNCTIONS),
     *audit_store.TENANT_KEYS,
     *built_images.TENANT_KEYS,
     *chain.TENANT_KEYS,

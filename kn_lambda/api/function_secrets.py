@@ -73,13 +73,14 @@ def open_secret(args: Namespace, service: Service, owner: SecretOwner) -> Functi
 
 
 def fetch_keys(service: Service, owner: SecretOwner, kube_context: str = "") -> list[str]:
-    """Return a Secret's keys. Raises CommandError.
+    """Return the keys of a Secret that a deployment may use. Raises CommandError.
 
     The control plane is asked first, because a user who deploys need not have access to the cluster.
     """
     flags = Namespace(kube_context=kube_context, namespace="")
     try:
-        return ServiceSecret(flags, service, owner).list_keys()
+        secret = ServiceSecret(flags, service, owner)
+        return [key for key in secret.list_keys() if key not in secret.ended]
     except UnreachableError:
         raise
     except CommandError:
@@ -122,6 +123,7 @@ class ServiceSecret:
         response = service.request("GET", owner.path)
         self._keys: list[str] = response.json()["keys"]
         self.restored: Mapping[str, str] = response.field("restored") or {}
+        self.ended: list[str] = response.field("ended") or []
 
     def __str__(self) -> str:
         return f"the Secret {self.name} at {self._service.url}"
@@ -173,7 +175,9 @@ class ClusterSecret:
         encoded = {
             key: base64.b64encode(value).decode() for key, value in values.items() if value is not None
         }
-        self.update(lambda data: {key: text for key, text in data.items() if key not in values} | encoded)
+        self.update(
+            lambda data: {name: data[name] for name in secret_values.select_others(data, values)} | encoded
+        )
 
     def update(self, edit: Callable[[dict[str, str]], dict[str, str]]) -> None:
         """Update the values, retrying on conflicts. A Secret without values is deleted."""

@@ -14,13 +14,14 @@ from typing import Any, Final
 
 from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
+from automation.secrets.secret_values import VERSIONED_KEY
 from automation.specs.overrides import apply_override
 from automation.specs.variables import expand_secrets
 from engine.provider import Properties
 from engine.reporting.masking import masked
 from engine.values.model import contains_unknown
 from kn_common.kubernetes_client import progress
-from kn_lambda.api.function_secrets import function_secret_name
+from kn_lambda.api.function_secrets import SecretOwner, fetch_keys, function_secret_name
 from kn_lambda.api.transport import function_path
 from kn_lambda.commands.deploy import apply_flags, wait_for_deployment
 from kn_lambda.commands.missing_secrets import report_missing_values, require_secrets, resolve_secrets
@@ -93,6 +94,20 @@ def hash_json(value: Any) -> str:
 def delete_function(connection: Connection, name: str) -> None:
     """Delete a function. Raises CommandError, also if the deletion is pending approval."""
     _reject_pending(connection, name, send_change(connection, "service.delete", {}, _deploy_flags(), name))
+
+
+def list_own_secrets(connection: Connection, name: str) -> list[str]:
+    """Return the keys of a function's own Secret, without those of secret variables. Empty on errors."""
+    with contextlib.suppress(CommandError):
+        keys = fetch_keys(connection, SecretOwner(*name.split("/")), connection.kube_context)
+        return [key for key in keys if not VERSIONED_KEY.fullmatch(key)]
+    return []
+
+
+def warn_about_secrets(connection: Connection, name: str) -> None:
+    """Name the secrets that end with a function that is about to be deleted."""
+    if keys := list_own_secrets(connection, name):
+        progress.notify(f"warning: deleting {name} also deletes its own secrets: {', '.join(keys)}")
 
 
 class Deployment:

@@ -36,12 +36,15 @@ from kn_lambda.pulumi.deployment import (
     delete_function,
     hash_json,
     hash_source,
+    list_own_secrets,
     read_source_manifest,
     read_spec,
+    warn_about_secrets,
 )
 from kn_lambda.pulumi.inputs import (
     CONFIRM_TARGET,
     IDENTITY,
+    OWN_SECRETS,
     SOURCE_HASH,
     compare,
     find_failures,
@@ -125,7 +128,8 @@ class FunctionProvider:
             # Only `ignore_changes` copies the recorded hash into the new inputs.
             is_ignored = SOURCE_HASH in olds and news.get(SOURCE_HASH) == olds[SOURCE_HASH]
             source_hash = olds[SOURCE_HASH] if is_ignored else hash_source(connection, name, inputs)
-            return CheckResult(inputs={**inputs, SOURCE_HASH: source_hash})
+            secrets = {OWN_SECRETS: keys} if (keys := list_own_secrets(connection, name)) else {}
+            return CheckResult(inputs={**inputs, SOURCE_HASH: source_hash, **secrets})
 
     def _select_default_tenant(self, connection: Connection, urn: str) -> str:
         """Return the tenant of a function whose program and stack name none. It never changes later."""
@@ -149,9 +153,12 @@ class FunctionProvider:
         ignore_changes: tuple[str, ...] = (),
     ) -> DiffResult:
         """Compare the inputs. Fails if the function belongs to another environment."""
+        result = compare(with_deployed_hash(old_inputs, old_outputs), news, ignore_changes)
         with self._connect(news) as connection:
             _require_same_environment(connection, id, old_outputs)
-        return compare(with_deployed_hash(old_inputs, old_outputs), news, ignore_changes)
+            if result.replaces:
+                warn_about_secrets(connection, id)
+        return result
 
     def create(
         self, *, urn: str, inputs: Properties, timeout: float | None = None, preview: bool = False
@@ -171,6 +178,7 @@ class FunctionProvider:
                 if not preview:  # A preview cannot tell whether a replacement deletes the function first.
                     raise ProviderError(message)
                 progress.notify(f"warning: {message}")
+                warn_about_secrets(connection, name)
             if preview:
                 return CreateResult(id="", outputs=_preview(connection, inputs, {}))
             return CreateResult(id=name, outputs=_deploy(connection, inputs, {}, timeout))
@@ -221,6 +229,7 @@ class FunctionProvider:
             _reject_move_by_default_tenant(declared, id)
             function = connection.find_function(id)
             if _exists(function):
+                warn_about_secrets(connection, id)
                 delete_function(connection, id)
             elif function and (pending := function.get("parked")):  # Rejecting it is up to an approver.
                 progress.notify(

@@ -4,12 +4,14 @@ Only the control plane knows which queues belong to a function. It therefore aut
 sends the request with a session that has no tenant.
 """
 
+import datetime
 import json
 from collections.abc import Sequence
 from typing import Any, Final
 
 from automation.adapters.http.dead_letters import DeadLetterClient
 from automation.adapters.http.failures import describe_response
+from automation.dead_letters.stores import DeadLetterQueue
 from automation.errors import DependencyUnavailable, StackBusy
 from automation.events.model import FunctionId
 from automation.functions.missed_work import DeadLetterReport
@@ -51,6 +53,15 @@ class HttpFunctionQueues:
         body = json.dumps({"function": str(function), "queues": queues}).encode()
         report = self._request("POST", "/queues/purge", body)
         return Purged(report["queued"], report["overflow"], report["complete"])
+
+    def purge_dead_letters(self, function: FunctionId, until: datetime.datetime) -> None:
+        """See FunctionQueues."""
+        names = {"third_party_id": function.third_party_id, "parser_id": function.parser_id}
+        selection = {**names, "until": until.isoformat(), "confirm": True}
+        for queue in DeadLetterQueue:
+            body = json.dumps({**selection, "place": queue}).encode()
+            while self._request("POST", "/api/dlq/purge", body)["purged"]:
+                pass
 
     def purge_outcomes(self, tenant: str, queue: str) -> int:
         """See FunctionQueues."""

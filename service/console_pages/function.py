@@ -213,6 +213,7 @@ async def hour_chart(
         history = await console.require_statistics().of(await console.lookups.resolve(function))
     except PlatformError as error:
         return ChartPanel(instead=f"Unavailable: {error.message}")
+    history = history.omit_before(description["history_since"])
     if not any((*history.calls, *history.instances)):
         day, hour_ago = await load_day_statistics(console), datetime.datetime.now(datetime.UTC) - _HOUR
         collection_start = day.since if day and day.since and day.since > hour_ago else None
@@ -251,10 +252,10 @@ async def day_chart(console: Console, function: FunctionId, description: Functio
     """Return a function's chart of the last day, or the reason why there is none. Never raises."""
     try:
         name = (await console.lookups.resolve(function)).name
-        hourly = (await console.require_statistics().day()).functions.get(name)
+        hourly = (await console.require_statistics().day()).select(name, description["history_since"])
     except PlatformError as error:
         return ChartPanel(instead=f"Unavailable: {error.message}")
-    if not (hourly and any(hourly.calls)):
+    if not any(hourly.calls):
         return ChartPanel(instead="No invocations recorded in the last 24 hours.", quiet=True)
     chart = InvocationChart(
         calls=hourly.calls, errors=hourly.errors, pins=_pins(description, HOURS * _HOUR), is_day=True

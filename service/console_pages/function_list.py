@@ -96,7 +96,7 @@ def _order(name: str) -> tuple[tuple[str, bool, str], str, str]:
 
 def hours_of(row: Row, day: DailyCounts) -> HourlyCounts:
     """Return a function's hourly invocations in the last day."""
-    return day.functions.get(FunctionId.from_json(row.summary).name) or HourlyCounts()
+    return day.select(FunctionId.from_json(row.summary).name, row.summary.get("history_since"))
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -85,8 +85,8 @@ async def store_secret(console: Console, request: Request, page: str) -> Respons
 
 async def load_secrets(console: Console, request: Request, owner: FunctionId) -> dict[str, Any]:
     """Return a Secret's keys, and the result of the change that the URL names. Raises PlatformError."""
-    keys, change = await asyncio.gather(
-        console.secrets.inspect(owner, secret_values.user_keys), _find_change(console, request, owner)
+    (keys, _), change = await asyncio.gather(
+        console.secrets.list_keys(owner), _find_change(console, request, owner)
     )
     stored, holder = request.query_params.get("stored"), request.state.holder
     restarts = change.restarts if change else ()

@@ -46,8 +46,11 @@ def endpoints(
 
     async def list_keys(request: Request) -> Response:
         owner = owner_from_path(request)
-        keys = await secrets.inspect(owner, _describe_keys)
-        return JSONResponse({"secret": secret_name_of(owner), **keys})
+        keys, ended = await secrets.list_keys(owner)
+        restored = await secrets.inspect(owner, secret_values.restored_keys)
+        optional = {"restored": restored, "ended": [key for key in ended if key in keys]}
+        present = {name: value for name, value in optional.items() if value}
+        return JSONResponse({"secret": secret_name_of(owner), "keys": keys, **present})
 
     async def store(request: Request, values: Mapping[str, bytes], *, restart: bool) -> SecretChange:
         owner, sender = owner_from_path(request), request.state.holder.sender
@@ -62,7 +65,8 @@ def endpoints(
             stored = await secrets.inspect(owner, dict)
             versions = secret_values.choose_versions(stored, values)
             keys = sorted(versions.values())
-            values = {key: values[variable] for variable, key in versions.items() if key not in stored}
+            current = stored.keys() - (await secrets.list_keys(owner))[1]
+            values = {key: values[variable] for variable, key in versions.items() if key not in current}
         return JSONResponse(
             _describe(await store(request, values, restart=restart), request) | {"keys": keys}
         )
@@ -144,11 +148,6 @@ def _find_problem(key: str, value: bytes) -> str:
         return f"key: {format_value(key)} is not allowed; allowed: {VARIABLE_NAME.allowed}"
     problem = secret_values.find_problem(value)
     return problem and f"the value of {key} is not allowed: {problem}"
-
-
-def _describe_keys(data: secret_values.Data) -> dict[str, Any]:
-    restored = secret_values.restored_keys(data)
-    return {"keys": secret_values.user_keys(data), **({"restored": restored} if restored else {})}
 
 
 def _describe(change: SecretChange, request: Request) -> dict[str, Any]:

@@ -131,7 +131,7 @@ async def test_failures_of_a_deleted_function_are_not_sent_to_a_new_one(client, 
     report = (await client.post(ALL)).json()
 
     assert (report["dead_letters"], report["runs"], program.sent, len(orders(world))) == (0, 0, [], 1)
-    assert ["a deleted function" in each["message"] for each in report["skipped"]] == [True, True]
+    assert ["a deleted function" in each["message"] for each in report["skipped"]] == [True]
 
 
 @cases("404", "424")
