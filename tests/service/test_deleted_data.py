@@ -38,7 +38,7 @@ class Platform(RestHarness):
         self.automation.function_queues = Mock(purge_dead_letters=self.purge)
         self.automation.function_queues.purge.return_value.overflow = 0
 
-    async def store(self, owner=PARSER, *, restart=False, **values):
+    async def set_values(self, owner=PARSER, *, restart=False, **values):
         encoded = {key: value.encode() for key, value in values.items()}
         rotation = self.automation.secret_rotation
         await rotation.set_values(owner, encoded, Sender(name="ann"), restart=restart, dry_run=False)
@@ -95,8 +95,8 @@ class Platform(RestHarness):
 async def world(make):
     """A function that uses its own value of URL, although there is a shared one."""
     world = make(Platform)
-    await world.store(SHARED, URL="mainnet")
-    await world.store(URL="testnet")
+    await world.set_values(SHARED, URL="mainnet")
+    await world.set_values(URL="testnet")
     world.create("URL")
     return world
 
@@ -118,7 +118,7 @@ async def test_new_function_uses_the_shared_value_and_the_old_one_goes_once_it_i
 
 @pytest.mark.parametrize(("key", "secret"), [("URL", OWN), ("ONLY_OWN", "")])
 async def test_deployment_that_needs_an_old_value_is_rejected_and_deletes_nothing(world, key, secret):
-    await world.store(ONLY_OWN="x")
+    await world.set_values(ONLY_OWN="x")
     world.record_failure("old")
     world.remove()
 
@@ -133,7 +133,7 @@ async def test_deployment_that_needs_an_old_value_is_rejected_and_deletes_nothin
 @pytest.mark.parametrize("is_created", [True, False])
 async def test_value_that_is_stored_after_the_deletion_stays(world, value, is_created):
     world.remove()
-    await world.store(URL=value)
+    await world.set_values(URL=value)
     world.remove()
     if is_created:
         world.create("URL")
@@ -152,8 +152,8 @@ async def test_value_that_pulumi_stores_again_belongs_to_the_new_function(world)
 
 
 async def test_only_keys_that_the_platform_stored_and_nothing_references_are_deleted(world):
-    await world.store(OVERWRITTEN="a", BORROWED="b", OF_A_ROLLBACK="c")
-    await world.store(URL="rotated", restart=True)
+    await world.set_values(OVERWRITTEN="a", BORROWED="b", OF_A_ROLLBACK="c")
+    await world.set_values(URL="rotated", restart=True)
     world.secret_storage.values |= {(OWN, "OVERWRITTEN"): b"by hand", (OWN, "ADDED"): b"by hand"}
     world.create("OF_A_ROLLBACK", function=OTHER, secret=OWN)
     world.create("BORROWED", function=OTHER, secret=OWN)
@@ -232,7 +232,7 @@ def test_graph_omits_the_hours_that_began_before_the_function():
 async def test_each_function_has_exactly_its_own_data(world, seed):
     """The model has the values and the failures that belong to the name's current or next function."""
     choose = random.Random(seed).choice
-    await world.store(SHARED, KEY="shared")
+    await world.set_values(SHARED, KEY="shared")
     shared, own, failures = {"URL": "mainnet", "KEY": "shared"}, {"URL": "testnet"}, set()
     ended, ended_failures = {}, set()
     for step in range(25):
@@ -241,7 +241,7 @@ async def test_each_function_has_exactly_its_own_data(world, seed):
         match choose(["store", "deploy", "delete", "restore", "fail", "minutes", "day"]):
             case "store":
                 values = {choose(list(shared)): choose(["testnet", "devnet"])}
-                await world.store(restart=choose([True, False]), **values)
+                await world.set_values(restart=choose([True, False]), **values)
                 own |= values
             case "deploy":
                 world.create(*shared)
