@@ -16,7 +16,12 @@ from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Final
 
-from automation.api_types.functions import FailureCountsJson, FunctionSummaryJson, LastReleaseJson
+from automation.api_types.functions import (
+    FailureCountsJson,
+    FunctionSummaryJson,
+    HistoryJson,
+    LastReleaseJson,
+)
 from automation.errors import DeployFailed
 from automation.events.configuration import Schedule
 from automation.events.model import FunctionId
@@ -305,6 +310,7 @@ def summary(state: FunctionState) -> FunctionSummaryJson:
         **quota_usage.to_list_fields(state),
         **FailureCountsJson(),  # `LiveStatus` adds these keys.
         **LastReleaseJson(),
+        **HistoryJson(),
         "secrets": sorted(revisions.list_secrets(revisions.list_in_use(state))),
         "runtime": (description["revisions"][0]["runtime"] or "") if deployment else "",
     }

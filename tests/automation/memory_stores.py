@@ -162,6 +162,14 @@ class MemorySecretStorage(Fake):
         with self._lock:
             return {key: value for (secret, key), value in self.values.items() if secret == name}
 
+    @property
+    def user_values(self) -> dict[tuple[str, str], bytes]:
+        """The values without the digests that prove who has stored them."""
+        return {entry: value for entry, value in self.values.items() if not entry[1].startswith("digest.")}
+
+    def read_user_values(self, name: str) -> dict[str, bytes]:
+        return {key: value for (secret, key), value in self.user_values.items() if secret == name}
+
     def update(self, name: str, edit: Callable[[Data], Data], *, dry_run: bool) -> None:
         with self._lock:
             data = edit(self.read(name))

@@ -131,9 +131,7 @@ async def test_pages_show_the_real_status(page, world):
     assert "KeyError" not in await page.locator("main").inner_text()
     (listed,) = (await client_of(world).json("/functions"))["functions"]
     assert (listed["failed_calls"], listed["status"]["conditions"]) == (0, [])
-    await page.goto(f"/console/runs/{world.failed}")
-    await page.get_by_text("an earlier function of the same name").wait_for()
-    assert await page.locator("mark, form[action*=retry]").count() == 0
+    assert (await client_of(world).json("/runs"))["runs"] == []
 
     await deploy_refunds(world)
     await page.goto("/console/call?function=shop/refunds")

@@ -48,7 +48,7 @@ async def test_second_tenant_cannot_use_the_prefix(world, is_from_earlier_releas
     await world.automation.secrets.delete_all(OTHER_TENANT, [FunctionId(OTHER_TENANT, "ledger")])
 
     assert TENANT not in error.value.message
-    assert world.secret_storage.values == {(SECRET, "KEY"): TENANT.encode()}
+    assert world.secret_storage.user_values == {(SECRET, "KEY"): TENANT.encode()}
     reference(world, TENANT)
 
 

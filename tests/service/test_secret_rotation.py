@@ -465,7 +465,7 @@ async def test_versioned_values_never_change(world):
     keys = [await store(value) for value in ("first", "second", "first")]
 
     assert keys == [["pulumi.A.1"], ["pulumi.A.2"], ["pulumi.A.1"]]
-    assert world.secret_storage.read(OWN) == {"pulumi.A.1": b"first", "pulumi.A.2": b"second"}
+    assert world.secret_storage.read_user_values(OWN) == {"pulumi.A.1": b"first", "pulumi.A.2": b"second"}
     assert world.revisions() == [1, 1]
 
 

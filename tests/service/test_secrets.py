@@ -24,7 +24,7 @@ async def test_secret_commands_need_no_cluster(world, terminal, monkeypatch):
     assert (await kn("secret", "set", "shop/payroll", "API_KEY"))[0] == 6
     assert (await kn("secret", "set", "acme/hello", "API_KEY"))[0] == 0
     assert (await kn("secret", "rm", "acme/hello", "API_KEY", "--dry-run"))[0] == 0
-    assert stored == {("function-acme-hello", "API_KEY"): b"s3cret"}
+    assert world.secret_storage.user_values == {("function-acme-hello", "API_KEY"): b"s3cret"}
     assert (await kn("secret", "ls", "acme/hello"))[:2] == (0, "API_KEY\n")
     assert ((await kn("secret", "rm", "acme/hello", "API_KEY"))[0], stored) == (0, {})
 

@@ -103,7 +103,7 @@ async def test_secret_quota_counts_functions_that_have_a_secret(world):
     for params in ({"dry_run": "true"}, {}):
         response = await put_secret(world, "acme/other", **params)
         assert (response.status_code, "the secrets quota of tenant acme is 1" in response.text) == (400, True)
-    assert (len(world.secret_storage.values), rejections(world, "secrets")) == (3, 2)
+    assert (len(world.secret_storage.user_values), rejections(world, "secrets")) == (3, 2)
 
     for key in "AB":
         await client_for(world).delete(f"/functions/{HELLO}/secrets/{key}")

@@ -125,7 +125,9 @@ async def test_own_secret_is_stored_and_then_used(mia, world):
     page = await mia.post(f"{PAGE}/secrets", data={"key": "PEM", "value": "s3cret\r\nline"})
 
     assert_shows(page, "The secret PEM is stored. No function uses it yet.", "PEM stored, but not used")
-    assert world.secret_storage.read(naming.function_secret("acme", "nightly")) == {"PEM": b"s3cret\nline"}
+    assert world.secret_storage.read_user_values(naming.function_secret("acme", "nightly")) == {
+        "PEM": b"s3cret\nline"
+    }
     await confirm(mia, await mia.post(f"{PAGE}/variables", data={"name": "PEM", "do": "use-secret"}))
     assert_shows(await mia.get(f"{PAGE}/settings"), "PEM the secret PEM")
     assert_shows(await mia.get(SHARED), "DATABASE_URL not set api , nightly")
@@ -135,7 +137,7 @@ async def test_own_secret_is_stored_and_then_used(mia, world):
 async def test_only_a_multiline_secret_keeps_its_last_line_break(mia, world, typed, stored):
     await mia.post(f"{PAGE}/secrets", data={"key": "KEY", "value": typed})
 
-    assert world.secret_storage.read(naming.function_secret("acme", "nightly")) == {"KEY": stored}
+    assert world.secret_storage.read_user_values(naming.function_secret("acme", "nightly")) == {"KEY": stored}
 
 
 @pytest.mark.parametrize(
@@ -158,7 +160,9 @@ async def test_reserved_key_that_a_variable_reads_can_be_restored_and_rotated(mi
     await mia.post(f"{PAGE}/secrets", data={"key": "PORT", "value": "6432"})
 
     assert restored.status_code == 200
-    assert world.secret_storage.read(naming.function_secret("acme", "nightly")) == {"PORT": b"6432"}
+    assert world.secret_storage.read_user_values(naming.function_secret("acme", "nightly")) == {
+        "PORT": b"6432"
+    }
 
 
 async def test_shared_secret_restarts_its_functions_and_leaves_no_trace(make, logged):

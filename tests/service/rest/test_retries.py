@@ -131,13 +131,15 @@ async def test_failures_of_a_deleted_function_are_not_sent_to_a_new_one(client, 
     report = (await client.post(ALL)).json()
 
     assert (report["dead_letters"], report["runs"], program.sent, len(orders(world))) == (0, 0, [], 1)
-    assert ["a deleted function" in each["message"] for each in report["skipped"]] == [True]
+    assert report["skipped"] == []
+    assert (await client.json("/api/dlq/letters"))["letters"] == []
 
 
 @cases("404", "424")
 async def test_event_that_came_before_the_first_deployment_is_replayed(code, client, world, program):
-    store_letter(program, "early", code=code)
+    world.clock.now = datetime.datetime.now(datetime.UTC) - datetime.timedelta(minutes=2)
     await world.send(world.delete())
+    store_letter(program, "early", code=code)
     world.clock.now = datetime.datetime.now(datetime.UTC) + datetime.timedelta(minutes=1)
     await world.deploy()
 
