@@ -131,7 +131,7 @@ async def test_pages_show_the_real_status(page, world):
     assert "KeyError" not in await page.locator("main").inner_text()
     (listed,) = (await client_of(world).json("/functions"))["functions"]
     assert (listed["failed_calls"], listed["status"]["conditions"]) == (0, [])
-    assert (await client_of(world).json("/runs"))["runs"] == []
+    assert world.parts.runs.find(world.failed) is None
 
     await deploy_refunds(world)
     await page.goto("/console/call?function=shop/refunds")

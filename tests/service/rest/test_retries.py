@@ -139,7 +139,7 @@ async def test_failures_of_a_deleted_function_are_not_sent_to_a_new_one(client, 
 async def test_event_that_came_before_the_first_deployment_is_replayed(code, client, world, program):
     world.clock.now = datetime.datetime.now(datetime.UTC) - datetime.timedelta(minutes=2)
     await world.send(world.delete())
-    store_letter(program, "early", code=code)
+    store_letter(program, "early", code=code, at=datetime.datetime.now(datetime.UTC).isoformat())
     world.clock.now = datetime.datetime.now(datetime.UTC) + datetime.timedelta(minutes=1)
     await world.deploy()
 
