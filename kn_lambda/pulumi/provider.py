@@ -68,6 +68,8 @@ class FunctionProvider:
         self._urns_by_name: dict[str, str] = {}
         self._recorded_tenants: dict[str, str] = {}
         """Tenants by URN. The second check of a replaced resource does not get its recorded inputs."""
+        self._replaced: dict[str, str] = {}
+        """The functions that resources replace, by URN. Messages of a diff are not shown."""
 
     def check_config(self, urn: str, olds: Properties, news: Properties) -> CheckResult:
         """Validate the configuration."""
@@ -156,8 +158,8 @@ class FunctionProvider:
         result = compare(with_deployed_hash(old_inputs, old_outputs), news, ignore_changes)
         with self._connect(news) as connection:
             _require_same_environment(connection, id, old_outputs)
-            if result.replaces:
-                warn_about_secrets(connection, id)
+        if result.replaces:
+            self._replaced[urn] = id
         return result
 
     def create(
@@ -180,6 +182,8 @@ class FunctionProvider:
                 progress.notify(f"warning: {message}")
                 warn_about_secrets(connection, name)
             if preview:
+                if urn in self._replaced:
+                    warn_about_secrets(connection, self._replaced[urn])
                 return CreateResult(id="", outputs=_preview(connection, inputs, {}))
             return CreateResult(id=name, outputs=_deploy(connection, inputs, {}, timeout))
 
