@@ -96,18 +96,12 @@ def delete_function(connection: Connection, name: str) -> None:
     _reject_pending(connection, name, send_change(connection, "service.delete", {}, _deploy_flags(), name))
 
 
-def list_own_secrets(connection: Connection, name: str) -> list[str]:
-    """Return the keys of a function's own Secret, without those of secret variables. Empty on errors."""
-    with contextlib.suppress(CommandError):
-        keys = fetch_keys(connection, SecretOwner(*name.split("/")), connection.kube_context)
-        return [key for key in keys if not VERSIONED_KEY.fullmatch(key)]
-    return []
-
-
 def warn_about_secrets(connection: Connection, name: str) -> None:
-    """Name the secrets that end with a function that is about to be deleted."""
-    if keys := list_own_secrets(connection, name):
-        progress.notify(f"warning: deleting {name} also deletes its own secrets: {', '.join(keys)}")
+    """Name the secrets that end with a function, apart from its secret variables, if they can be listed."""
+    with contextlib.suppress(CommandError):
+        stored = fetch_keys(connection, SecretOwner(*name.split("/")), connection.kube_context)
+        if keys := [key for key in stored if not VERSIONED_KEY.fullmatch(key)]:
+            progress.notify(f"warning: deleting {name} also deletes its own secrets: {', '.join(keys)}")
 
 
 class Deployment:

@@ -18,8 +18,6 @@ changes are ignored, because the engines record the new inputs of an unchanged r
 """
 CONFIRM_TARGET: Final = "confirmTarget"
 """An input that only the check reads, so that setting it changes nothing."""
-OWN_SECRETS: Final = "secretsDeletedWithFunction"
-"""An input that the check adds. The preview of a removal calls no provider, and shows only the inputs."""
 IDENTITY: Final[tuple[str, ...]] = ("name", "tenant", "stage")
 """The inputs that identify a function. A change replaces it."""
 _RESERVED_SECTIONS: Final = {"env": "env", "source": "path"}
@@ -33,7 +31,7 @@ def normalize(inputs: Properties) -> Properties:
     result = {
         key: value
         for key, value in inputs.items()
-        if value is not None and key not in (SOURCE_HASH, CONFIRM_TARGET, OWN_SECRETS)
+        if value is not None and key not in (SOURCE_HASH, CONFIRM_TARGET)
     }
     if result.get("stage") == PRODUCTION:  # Naming the default stage must not replace the function.
         del result["stage"]

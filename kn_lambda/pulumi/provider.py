@@ -36,7 +36,6 @@ from kn_lambda.pulumi.deployment import (
     delete_function,
     hash_json,
     hash_source,
-    list_own_secrets,
     read_source_manifest,
     read_spec,
     warn_about_secrets,
@@ -44,7 +43,6 @@ from kn_lambda.pulumi.deployment import (
 from kn_lambda.pulumi.inputs import (
     CONFIRM_TARGET,
     IDENTITY,
-    OWN_SECRETS,
     SOURCE_HASH,
     compare,
     find_failures,
@@ -130,8 +128,7 @@ class FunctionProvider:
             # Only `ignore_changes` copies the recorded hash into the new inputs.
             is_ignored = SOURCE_HASH in olds and news.get(SOURCE_HASH) == olds[SOURCE_HASH]
             source_hash = olds[SOURCE_HASH] if is_ignored else hash_source(connection, name, inputs)
-            secrets = {OWN_SECRETS: keys} if (keys := list_own_secrets(connection, name)) else {}
-            return CheckResult(inputs={**inputs, SOURCE_HASH: source_hash, **secrets})
+            return CheckResult(inputs={**inputs, SOURCE_HASH: source_hash})
 
     def _select_default_tenant(self, connection: Connection, urn: str) -> str:
         """Return the tenant of a function whose program and stack name none. It never changes later."""

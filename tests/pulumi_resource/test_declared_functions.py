@@ -166,13 +166,11 @@ def test_empty_or_misspelled_stage_is_an_error(stack):
     assert "did you mean" not in stack.run("preview")
 
 
-def test_previews_name_the_secrets_that_end_with_the_function(stack, kn):
+def test_replacement_and_deletion_name_the_secrets_that_end_with_the_function(stack, kn):
     kn("secret set shop MINE", keys=b"set by hand")
     stack.write(shop("shop"))
     stack.run("up")
 
     stack.write(shop("shop").replace('name="shop"', 'name="other"'))
     assert "also deletes its own secrets: MINE" in stack.run("preview")
-    stack.write("")
-    assert "MINE" in stack.run("preview", "--diff")
-    stack.run("destroy")
+    assert "also deletes its own secrets: MINE" in stack.run("destroy")
