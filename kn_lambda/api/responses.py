@@ -30,7 +30,6 @@ _REST_HINT: Final = re.compile(r"; GET /\S+ (?:lists|finds) [^;.]+")
 _MAX_BODY_CHARACTERS: Final = 300
 _OLD_UNKNOWN_ROUTE: Final = "no route exists at this path"
 """Up to 0.7.0, only the start of the message tells an unknown route from a missing resource."""
-"""Distinguishes an unknown path from a missing object. Every release uses this text."""
 _DEFAULT_MESSAGES: Final = {
     401: "authentication failed: the control plane does not recognize this token",
     403: "permission denied by the control plane",

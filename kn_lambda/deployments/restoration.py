@@ -26,7 +26,6 @@ Plan = dict[str, Any]
 
 ACTION_ORDER: Final = ("heal", "wait", "build", "impossible", "none")
 """Restore actions, in execution order."""
-"""Start of the problem that missing or unready Triggers cause."""
 
 _ACTIVE_ACTIONS: Final = ("heal", "build")
 _MAX_WORKERS: Final = 8
