@@ -61,6 +61,8 @@ class Checker:
         self.world = create_world(scheduler, self.model.environment)
         self._pending, self._last_event = {}, None
         self._is_reconciled = True
+        self._deleted_events = {}
+        """The IDs of a deleted function's events, unless a rollback has restored it."""
         self._restarted, self._rotated = Counter(), Counter()
         """The version of each function's Secret at its last restart, and at its last rotation."""
 
@@ -196,6 +198,11 @@ class Checker:
 
     def _apply(self, command):
         function = self.model.functions[command.target]
+        if command.name == "delete":
+            events = self.world.describe(command.target)["events"]
+            self._deleted_events[command.target] = {event["id"] for event in events}
+        elif command.name == "restore":
+            del self._deleted_events[command.target]
         was_paused = function.is_paused
         function.apply(command)
         if was_paused and not function.is_paused:  # The API ends the pause of a deleted function.
@@ -321,6 +328,8 @@ class Checker:
         expect("the revision number", described["revision"] or 0, len(function.history))
         if not function.stable:
             return
+        inherited = self._deleted_events.get(target, set()) & {event["id"] for event in described["events"]}
+        expect("a new function has no events of a deleted one", inherited, set())
         properties.check_history(self.world.controller(target), described)
         is_blocked = (described["trial"] or {}).get("status") == "waiting"
         expect("the description shows a blocked change", is_blocked, bool(function.blocked))

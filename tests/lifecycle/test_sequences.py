@@ -62,6 +62,10 @@ SEQUENCES = {
         "deploy v1 --test=1; deploy wrong; rebuild",
         "deploy v1 --image; rebuild",
     ),
+    "a new function has nothing of a deleted one with its name": (
+        "deploy v1 --A=3 --test=1; deploy v2; delete; deploy wrong; deploy v3",
+        "deploy v1 --A=3; delete; restore; delete; deploy v1",
+    ),
     # Traffic
     "a change without code leaves a canary alone": (
         "deploy v1; deploy v2 --canary; configure --B=1; promote --all; configure --B=1",
