@@ -170,7 +170,7 @@ def test_invokes_the_subscribers_of_each_custom_event(replica, subscriber):
     assert {(start["type"], start["correlationid"]) for start in starts} == {(START_EVENT, "order-17")}
 
 
-def test_fans_out_large_events_in_structured_mode(replica, subscriber):
+def test_fans_out_a_large_structured_event_in_binary_mode(replica, subscriber):
     decide(subscriber, "/foreign-events", *"abcde", reusable=False)
     data = {"data": "x" * 400_000, "subject": "other"}
     event = {"specversion": "1.0", "data": data, "id": "e-1", "source": "chain", "type": "order.paid"}
@@ -178,10 +178,8 @@ def test_fans_out_large_events_in_structured_mode(replica, subscriber):
     replica().client.post("/", json=event, headers={"content-type": STRUCTURED}).raise_for_status()
 
     eventually(lambda: sorted(subscriber.paths) == sorted(["/foreign-events", *map(path, "abcde")]))
-    starts = [
-        (headers["content-type"], json.loads(body)["data"]) for *_, headers, body in subscriber.seen[1:]
-    ]
-    assert starts == [(STRUCTURED, data)] * 5
+    starts = [(headers["ce-type"], json.loads(body)) for *_, headers, body in subscriber.seen[1:]]
+    assert starts == [(START_EVENT, data)] * 5
 
 
 def test_reuses_a_decision_briefly_and_only_for_its_origin(replica, subscriber):
