@@ -51,6 +51,7 @@ def summarize_plan(
     plan: Plan,
     code: CodeChange | None,
     default_cpu_limit: str = FunctionArgs.limits[0],
+    stable_code: CodeChange | None = None,
 ) -> tuple[SummaryLine, ...]:
     """Return the lines that describe a plan's changes. Empty if it changes nothing.
 
@@ -100,6 +101,7 @@ def summarize_plan(
             for text in configuration_diff.changed_jobs(before.jobs, after_build.jobs)
         ]
     lines += [
+        *_compare_with_stable(before, after_build, stable_code, default_cpu_limit),
         *_permission_lines(plan, own_secret),
         *_cost_lines(plan, new.configuration if new else None),
         *_durable_run_lines(after_build, plan),
@@ -119,7 +121,7 @@ def find_replaced_stable(before: FunctionState, after_build: FunctionState) -> D
     return stable if is_promoted or (new.number != old.number and not new.restarts) else None
 
 
-def compare_with_stable(
+def _compare_with_stable(
     before: FunctionState, after_build: FunctionState, code: CodeChange | None, default_cpu_limit: str
 ) -> Iterator[SummaryLine]:
     """Describe the differences from that revision. The other lines compare with the newest one."""

@@ -39,7 +39,6 @@ from automation.functions.plan_model import CodeChange, Demand, Plan, Step, serv
 from automation.functions.plan_permissions import Permission
 from automation.functions.plan_summary import (
     SummaryLine,
-    compare_with_stable,
     find_replaced_stable,
     is_upgrade_only,
     list_next_times,
@@ -188,10 +187,11 @@ class PlannedEvent:
     def summary(self) -> tuple[SummaryLine, ...]:
         """The plan's human-readable summary."""
         cpu_limit = self.planner.settings.functions.cpu_limit
-        changes = summarize_plan(self.before, self.state, self.final_state, self.plan, self.code, cpu_limit)
+        changes = summarize_plan(
+            self.before, self.state, self.final_state, self.plan, self.code, cpu_limit, self.stable_code
+        )
         return (
             *changes,
-            *compare_with_stable(self.before, self.final_state, self.stable_code, cpu_limit),
             *self._secret_lines(),
             *list_next_times(self.before, self.final_state, self._now),
             *self._superseded_lines(),

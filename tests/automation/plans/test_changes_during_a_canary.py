@@ -6,6 +6,7 @@ import pytest
 
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, Public
+from automation.events.model import FunctionDeploy
 from tests.automation.tables import cases
 
 SOURCE = "third-party/tp1/parser/p1/"
@@ -64,3 +65,18 @@ def test_canary_with_a_lost_image_keeps_its_share(canary):
     canary.complete(canary.start(retry=True, force=True, revision=2), image_digest=f"sha256:{3:064}")
 
     assert (canary.recorded.deployment.number, canary.recorded.rollout.canary_steps) == (3, (10,))
+
+
+def test_plan_compares_with_both_revisions(canary):
+    canary.put(b"def handler(event):\n    return 3\n")
+    meta = replace(canary.meta("function.deploy"), dry_run=True)
+
+    event = FunctionDeploy(meta=meta, function=canary.function, source_prefix=SOURCE, configuration=OPEN)
+    plan = canary.do(event).fields
+
+    changes = [
+        (plan[name]["compared_with"], plan[name]["files"][0]["lines"][-2:])
+        for name in ("code", "stable_code")
+    ]
+    assert changes == [(2, ["-    return 2", "+    return 3"]), (1, ["-    return 1", "+    return 3"])]
+    assert [line["about"] for line in plan["summary"]][:4] == ["traffic", "traffic", "code", "code"]
