@@ -55,10 +55,10 @@ def test_final_outcome_replaces_the_dead_letter(
 
     assert sink.api_request("POST", path, json=body).is_success
 
+    # The consumer also asks for the outcome's subscribers, without a body.
     bodies = eventually(
-        lambda: [seen[3] for seen in subscriber.seen] if has_consumer else [m.body for m in taker]
+        lambda: [seen[3] for seen in subscriber.seen if seen[3]] if has_consumer else [m.body for m in taker]
     )
-    # The consumer delivers an outcome to the control plane twice: for callbacks, and for subscribers.
     (outcome,) = map(json.loads, set(bodies))
     assert (outcome["invocationId"], outcome["willReplay"]) == ("e-1", False)
     assert ending in outcome["error"]["message"]
