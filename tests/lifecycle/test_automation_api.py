@@ -14,7 +14,7 @@ from tests.lifecycle.world import World
 from tests.support.on_the_path import needs
 
 SAMPLE = (
-    "deploy v1 file:secret=1; deploy v2 --canary; rotate; promote 30; rollback; resend",
+    "deploy v1 file:secret=1; deploy v2 --canary; rotate; promote 30; rollback; resend; rebuild",
     "deploy v1; deploy v2 --B=1 --no-wait; cancel; restart; retry; configure --A=3",
     "deploy v1; deploy wrong --try; discard; deploy wrong --release --try; promote-trial; rollback --release",
     "deploy v1 file:http=public file:cron=1; deploy errors; traffic; delete; restore",
