@@ -392,7 +392,7 @@ def test_address_stays_closed_while_a_replaced_private_revision_may_serve(policy
     site.configure(PRIVATE)
     site.configure(replace(ANONYMOUS, max_scale=3, rollout=policy))
     assert not site.is_open
-    site.configure(replace(ANONYMOUS, max_scale=4, rollout=policy))
+    site.build(replace(ANONYMOUS, max_scale=4, rollout=policy))
     assert not site.is_open
     site.settle()
     assert site.is_open
@@ -402,11 +402,11 @@ def test_address_stays_closed_while_a_private_canary_may_serve(site):
     site.run(ANONYMOUS)
     site.configure(replace(PRIVATE, rollout=CANARY))
     site.settle()
-    site.configure(replace(ANONYMOUS, max_scale=3, rollout=CANARY))
+    site.build(replace(ANONYMOUS, max_scale=3, rollout=CANARY))
     assert not site.is_open
     site.settle()
     assert site.is_open
-    site.configure(replace(ANONYMOUS, max_scale=4, rollout=CANARY))
+    site.build(replace(ANONYMOUS, max_scale=4, rollout=CANARY))
     assert site.is_open
 
 
