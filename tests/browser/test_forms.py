@@ -210,10 +210,10 @@ async def test_typed_work_is_kept_for_its_user_only(page, world):
     assert await page.get_by_label("parser.py").input_value() == ""
     await page.get_by_label("Path").fill("handler.py ")
     await click(page, "Preview changes")
-    assert [text.partition(",")[0] for text in await page.locator("figcaption").all_inner_texts()] == [
-        "handler.py",
-        "parser.py",
-    ]
+    for title in ("Code", "Code, compared with the stable revision 2"):  # Revision 3 is still starting.
+        captions = page.get_by_role("region", name=title, exact=True).locator("figcaption")
+        names = [text.partition(",")[0] for text in await captions.all_inner_texts()]
+        assert names == ["handler.py", "parser.py"]
 
     await page.goto("/console/new")
     await page.get_by_label("Name").fill("shop/vat")
