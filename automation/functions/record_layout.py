@@ -53,10 +53,10 @@ def write_record(record: Json, latest_spec: Json) -> None:
     for name, list_name in _AUTHOR_FIELDS.items():
         entries = [{"key": key, **author.pop(name)} for key, author in _authors(record) if name in author]
         additions |= {list_name: entries} if entries else {}
-    for key, holder in _failure_holders(record):
+    for holder in _failure_holders(record):
         kind = holder.pop("failure_kind")
         if "failure" in holder:
-            additions.setdefault("failures", []).append({"key": key, "kind": kind})
+            additions.setdefault("failures", []).append({"key": _checksum(holder, "failure"), "kind": kind})
 
 
 def read_record(record: Json) -> None:
@@ -64,9 +64,10 @@ def read_record(record: Json) -> None:
     update_wordings(record)
     additions = record.pop("additions", {})
     kinds = {entry["key"]: entry["kind"] for entry in additions.get("failures", ())}
-    for checksum, holder in _failure_holders(record):
+    for holder in _failure_holders(record):
         if "failure" in holder:
-            holder["failure_kind"] = kinds.get(checksum) or infer_failure_kind(holder["failure"])
+            stored_kind = kinds.get(_checksum(holder, "failure"))
+            holder["failure_kind"] = stored_kind or infer_failure_kind(holder["failure"])
     is_changed = additions.get("checksum") != _checksum(record, *_SPEC_FIELDS)
     latest = _take(record, "configuration", *_SPEC_FIELDS)
     build, newest = record.get("build", {}), record.get("deployment", {})
@@ -116,10 +117,10 @@ def _deployments(record: Json) -> Iterator[tuple[int | str, Json]]:
             yield holder, record[holder][name]
 
 
-def _failure_holders(record: Json) -> Iterator[tuple[int, Json]]:
-    """Yield the rollout and the deployments, each with a key that changes with its failure."""
+def _failure_holders(record: Json) -> Iterator[Json]:
+    """Yield the rollout and the deployments."""
     holders = (record.get("rollout"), *(deployment for _, deployment in _deployments(record)))
-    return ((_checksum(holder, "failure"), holder) for holder in holders if holder)
+    return filter(None, holders)
 
 
 def _authors(record: Json) -> Iterator[tuple[int | str, Json]]:
