@@ -8,6 +8,8 @@
 // such as a missing package. It is 1 for a temporary startup failure, a stuck handler, or requests still in flight
 // after the drain timeout. After a startup failure, the last log line gives the reason.
 
+require('./exits');
+
 if (require('./redacted_output').startRelay()) return; // before other imports, to keep the relay small
 
 const fs = require('node:fs');

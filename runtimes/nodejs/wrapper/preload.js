@@ -6,6 +6,7 @@ const { AsyncLocalStorage } = require('node:async_hooks');
 const { subscribe } = require('node:diagnostics_channel');
 const http = require('node:http');
 const { reportClient } = require('./clients');
+require('./exits');
 const { FILE_VARIABLE, reportToFile } = require('./import_times');
 const { ATTRIBUTES_HEADER, defineGlobal } = require('./publishing');
 

@@ -81,3 +81,18 @@ def test_sigterm_listeners_finish_within_drain_time(run, listener, drain):
     assert function.stop() == 0
     assert "flushed" in function.lines
     assert drain or function.records()[-1].items() >= {"message": "stopped", "level": "info"}.items()
+
+
+def test_garbage_is_collected_before_the_exit(functions):
+    """Otherwise one exit in some dozens can wait forever for a compiler thread."""
+    exits = Path(__file__).parents[3] / "runtimes/nodejs/wrapper/exits.js"
+    command = [
+        functions.runtime("nodejs").command[0],
+        "--trace-gc",
+        "--require",
+        exits,
+        "--eval",
+        "process.exit(3)",
+    ]
+    ended = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert (ended.returncode, "Mark-Compact" in ended.stdout) == (3, True)
