@@ -24,7 +24,7 @@ Their runs resume when the invocation's timeout expires.
 
 import json
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from itertools import islice
 from typing import Any, Final, NamedTuple, Protocol
 
@@ -41,6 +41,7 @@ REPLICAS: Final = HEARTBEATS
 _SNAPSHOT: Final = "snapshot"
 _DIGITS: Final = 8
 _THREADS: Final = 16
+_LARGE_READ_BYTES: Final = 4 * 2**20
 _MAX_WRITE_ATTEMPTS: Final = 5
 """S3 may reject an entry because of a concurrent write that then fails (409)."""
 _ENTRIES_BEFORE_SNAPSHOT: Final = 100
@@ -102,6 +103,7 @@ class Journal:
     def __init__(self, objects: JournalStore, system: System = REAL) -> None:
         self._objects = objects
         self._threads = system.executor(_THREADS, "journals")
+        self._large_read = system.lock()
 
     def append(self, run: str, number: int, entry: Entry) -> bool:
         """Append an entry. Return False if another entry already has this number."""
@@ -132,19 +134,19 @@ class Journal:
         has the entries read so far, and the next call continues after them.
         """
         entries_before, entries = execution.entries, self._read_entries(execution.id, execution.entries)
-        _apply_entries(execution, islice(entries, _ENTRIES_BEFORE_SNAPSHOT))
+        self._apply(execution, islice(entries, _ENTRIES_BEFORE_SNAPSHOT))
         if execution.entries == entries_before + _ENTRIES_BEFORE_SNAPSHOT:
             from_snapshot = self._load_snapshot(execution.id, execution.begun)
             if from_snapshot and from_snapshot.entries > execution.entries:
                 return self.refresh(from_snapshot)
-            _apply_entries(execution, entries)
+            self._apply(execution, entries)
         return execution
 
     def history(self, run: str) -> list[dict[str, Any]]:
         """Return the events of a run in the format of AWS's GetDurableExecutionHistory."""
         events: list[dict[str, Any]] = []
         if first := self._objects.get(_key(run, 0)):
-            _apply_entries(Execution(run, Entry.loads(first), events), self._read_entries(run, 1))
+            self._apply(Execution(run, Entry.loads(first), events), self._read_entries(run, 1))
         return events
 
     def put_snapshot(self, execution: Execution) -> None:
@@ -226,12 +228,20 @@ class Journal:
                 yield Entry.loads(body)
             number, count = number + count, min(2 * count, 2 * _THREADS)
 
+    def _apply(self, execution: Execution, entries: Iterable[Entry]) -> None:
+        """Apply journal entries. An entry that was rejected originally is rejected again.
 
-def _apply_entries(execution: Execution, entries: Iterable[Entry]) -> None:
-    """Apply journal entries. An entry that was rejected originally is rejected again."""
-    for entry in entries:
-        with suppress(RequestRejected):
-            execution.apply(entry)
+        Large runs are read in turn, because many can be due at once, and most of them will then wait.
+        """
+        large_size = execution.size + _LARGE_READ_BYTES
+        with ExitStack() as turn:
+            for entry in entries:
+                was_small = execution.size <= large_size
+                with suppress(RequestRejected):
+                    execution.apply(entry)
+                if was_small and execution.size > large_size:
+                    turn.enter_context(self._large_read)
+                    large_size = -1
 
 
 def locate_journal(run: str) -> str:

@@ -8,6 +8,7 @@ from automation.durable.invocation_slots import InvocationSlots
 from automation.durable.journal import Journal, Timer
 from automation.durable.journal_entries import Entry
 from automation.durable.operations import Json, Operation, RequestRejected
+from automation.durable.run_memory import RunMemory
 from automation.durable.run_state import CurrentInvocation, Execution
 from automation.errors import PlatformError
 from kn_common.system import REAL, Lock, System
@@ -47,7 +48,10 @@ class CachedRun:
 class RunCache:
     """Loads runs and appends their entries, keeping the cache in sync with the journal. Thread-safe."""
 
-    def __init__(self, journal: Journal, slots: InvocationSlots, system: System = REAL) -> None:
+    def __init__(
+        self, journal: Journal, slots: InvocationSlots, memory: RunMemory, system: System = REAL
+    ) -> None:
+        self._memory = memory
         self._journal = journal
         self._slots = slots
         self._system = system
@@ -104,15 +108,24 @@ class RunCache:
         with self._lock:
             if self._runs.get(run) is replaces:
                 self._runs.pop(run, None)
-            sizes = {name: entry.execution.size for name, entry in self._runs.items()}
-            size = sum(sizes.values())
-            for name, run_size in sizes.items():
-                if len(self._runs) < MAX_CACHED_RUNS and size < MAX_CACHED_BYTES:
-                    break
-                if not self._slots.is_in_flight(self._runs[name].execution.call):
-                    del self._runs[name]
-                    size -= run_size
+            self._evict()
             return self._runs.setdefault(run, cached)
+
+    def trim_after(self, run: str) -> None:
+        """Enforce the limits if a run has grown so much that this is worth a pass over the cache."""
+        if (cached := self._runs.get(run)) and cached.execution.size > MAX_CACHED_BYTES // MAX_CACHED_RUNS:
+            with self._lock:
+                self._evict()
+
+    def _evict(self) -> None:
+        executions = [cached.execution for cached in self._runs.values()]
+        size = sum(execution.size for execution in executions)
+        for execution in executions:
+            if len(self._runs) < MAX_CACHED_RUNS and size < MAX_CACHED_BYTES:
+                break
+            if not (self._slots.is_in_flight(execution.call) or self._memory.is_counted(execution)):
+                del self._runs[execution.id]
+                size -= execution.size
 
     def snapshot_if_due(self, cached: CachedRun) -> None:
         """Write a snapshot periodically. The interval grows with the length of the run."""

@@ -8,6 +8,7 @@ from automation.durable.heartbeats import ReplicaLiveness
 from automation.durable.invocation_slots import InvocationSlots
 from automation.durable.journal import Journal, Timer
 from automation.durable.run_cache import RunCache
+from automation.durable.run_memory import RunMemory
 from automation.durable.wakeups import Wakeups
 from kn_common.system import REAL, System
 
@@ -33,6 +34,7 @@ class TimerScanner:
         *,
         cache: RunCache,
         slots: InvocationSlots,
+        memory: RunMemory,
         replicas: ReplicaLiveness,
         wakeups: Wakeups,
         on_due: Callable[[Timer], None],
@@ -41,6 +43,7 @@ class TimerScanner:
         self._journal = journal
         self._cache = cache
         self._slots = slots
+        self._memory = memory
         self._replicas = replicas
         self._wakeups = wakeups
         self._on_due = on_due
@@ -66,7 +69,11 @@ class TimerScanner:
                 continue
             if timer.at + OVERDUE_SECONDS < now and (is_own or not self._replicas.is_alive(timer.by)):
                 overdue += 1
-            if timer in self._scheduled or self._slots.is_waiting(timer.run):
+            if (
+                timer in self._scheduled
+                or self._slots.is_waiting(timer.run)
+                or self._memory.is_waiting(timer.run)
+            ):
                 continue
             self._scheduled.add(timer)
             jitter = 0.0 if is_own else self._system.random.uniform(0.0, TAKEOVER_JITTER_SECONDS)

@@ -15,6 +15,7 @@ from automation.durable import (
     handler_messages,
     invocation_slots,
     orchestrator,
+    run_memory,
     timer_scanner,
 )
 from automation.durable.environment import InvocationOutcome
@@ -359,3 +360,49 @@ def test_wakeups_fire_in_time_order():
     time.sleep(11)
     assert (done, len(wakeups)) == ([-5, 5, 10], 1)
     wakeups.close()
+
+
+def grow(steps, then=lambda: None):
+    def handler(event, context):
+        for number in range(steps):
+            context.step(lambda _: "x" * 1000, name=f"block-{number}")
+        context.step(lambda _: then(), name="last")
+        return steps
+
+    return handler
+
+
+def test_runs_wait_while_their_tenant_exceeds_its_memory(replica, goes_on, monkeypatch):
+    monkeypatch.setattr(run_memory, "TENANT_BYTES", 8000)
+    holding = []
+    platform = Platform(large=grow(20, lambda: holding.append(1) or goes_on.wait()), small=grow(2))
+    executions = replica(platform)
+    for number in range(6):
+        executions.start(f"large{number}", begin_data("large"))
+    time.sleep(120)
+    executions.start("other", begin_data("small"))
+
+    eventually(lambda: platform.ended_runs == ["other"])
+    assert len(holding) == 1
+    goes_on.set()
+    eventually(lambda: len(platform.ended_runs) == 7, seconds=600)
+    assert ({executions.find(f"large{number}").result for number in range(6)}, len(holding)) == ({"20"}, 6)
+
+
+@cases(
+    # The sizes in flight in MiB, by tenant; the size of acme's next run; whether it is admitted.
+    ({"acme": [99]}, 1, True),
+    ({"acme": [30, 30]}, 99, True),
+    ({"acme": [99, 60]}, 5, False),
+    ({"a": [99, 60], "b": [99, 60], "c": [60]}, 5, False),
+    ({"a": [99, 60], "b": [99, 60], "c": [60]}, 3, True),
+)
+def test_admission_by_size(in_flight, size, is_admitted):
+    memory = run_memory.RunMemory()
+    for tenant, sizes in in_flight.items():
+        for number, mib in enumerate(sizes):
+            memory.grow(f"{tenant}{number}", Mock(tenant=tenant, size=mib << 20), is_own=False)
+
+    assert memory.admit("new", Mock(id="run", tenant="acme", size=size << 20)) == is_admitted
+    time.sleep(61)  # The invocations of another replica end without notice.
+    assert memory.release() == ([] if is_admitted else ["run"])
