@@ -30,6 +30,7 @@ from automation.invocations.invoker import FunctionClient
 from automation.invocations.job_queue import JobCluster
 from automation.invocations.statistics import StatisticsSource
 from automation.invocations.subscription_watcher import SubscriptionSource
+from automation.invocations.trigger_changes import TriggerChanges
 from automation.jobs.job_runs import JobRuns
 from automation.logs.sources import PodLogs
 from automation.logs.stored_logs import BucketLogStore, CollectedLogs
@@ -211,10 +212,12 @@ class Dependencies:
             clock,
             system,
         )
+        sends_to_triggers = settings.triggers and settings.switching_to != AMQP
         self.triggers = FunctionTriggers(
             self.services.trigger if settings.triggers else None,
             system,
             sends_to_broker=settings.switching_to != AMQP,
+            changes=TriggerChanges(self.services, self.broker, system) if sends_to_triggers else None,
         )
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.unreachable_reason)
         self.poll_pods = self.pod_poller or self.pod_logs.pods

@@ -33,6 +33,7 @@ from automation.invocations.statistics import InvocationStatistics
 from automation.invocations.stored_events import StoredEvents
 from automation.invocations.subscribers import Subscribers
 from automation.invocations.subscription_watcher import SubscriptionWatcher
+from automation.invocations.trigger_lifecycle import TriggerLifecycle
 from automation.logs.event_logs import CorrelatedLogs
 from automation.logs.log_collector import FunctionLogCollector
 from automation.logs.queries import FunctionLogs
@@ -208,7 +209,13 @@ def create_automation(deps: Dependencies) -> Automation:
     automation.deleted_data = DeletedData(
         deps, automation.secrets, automation.backlogs.purge_dead_letters, automation.statistics
     )
-    deps.observers += (automation.deleted_data,)
+    is_cluster = settings.environment != "local"
+    deps.observers += (
+        automation.deleted_data,
+        TriggerLifecycle(
+            deps.triggers, automation.backlogs.read_queued, system, has_other_replicas=is_cluster
+        ),
+    )
 
     # Invocations.
     automation.subscriptions = SubscriptionWatcher(
@@ -241,6 +248,13 @@ def create_automation(deps: Dependencies) -> Automation:
         dead_letters=deps.dead_letters,
         system=system,
         on_loop=lambda *loop: automation.invocations.record_skipped_event(LOOP_STOPPED, *loop),
+        must_wait=lambda function: (
+            not (
+                automation.stored_callbacks.may_run(function.owner)
+                or deps.tenants.get(function.owner).suspends(function)
+            )
+        ),
+        defer=automation.held_events.defer,
         fan_outs=fan_outs,
         sends_to_consumer=settings.sends_to_consumer,
         keeps_order=settings.keeps_order,
@@ -322,6 +336,7 @@ def create_automation(deps: Dependencies) -> Automation:
         durable.executions.wake,
         read_queued=automation.backlogs.read_queued,
         rebuild=automation.rebuild_lost_image,
+        has_outcome_room=automation.stored_callbacks.may_run,
     )
     automation.tenant_deletions = deletion.TenantDeletions(
         deps=deps,

@@ -97,17 +97,24 @@ class StoredCallbacks:
         if not self.waiting.room.admits(stages.owner_of(tenant)):
             raise OutcomesFull
 
+    def may_run(self, tenant: str) -> bool:
+        """Return whether a tenant's functions may get the events that were accepted. Thread-safe."""
+        return self.waiting.room.may_run(tenant)
+
     async def add(self, tenant_id: str, receiver: Receiver, request: Message) -> None:
         """Store a callback that has failed, whether or not its tenant has room."""
         tenant = owner if NAME.accepts(owner := stages.owner_of(tenant_id)) else ""
         stored = json.dumps(dict(request.headers)).encode() + b"\n" + request.body
-        name = (
-            f"{int(1000 * self._system.time()):013}_{compute_cost(len(stored), 1)}_{self._system.uuid().hex}"
-        )
+        cost = compute_cost(len(stored), 1)
+        name = f"{int(1000 * self._system.time()):013}_{cost}_{self._system.uuid().hex}"
         put = partial(self._objects.put, f"{_PREFIX}{tenant}/{receiver}/{name}", stored, "application/json")
         await self._threads.run(put, requester(tenant))
         if not self.waiting.by_tenant:  # Otherwise each failure would add a pass.
             self._retry_soon()
+        # Until the next pass, released events could produce many times the tenant's limit.
+        known = self.waiting.by_tenant.get(tenant, TenantOutcomes())
+        grown = replace(known, count=known.count + 1, size_bytes=known.size_bytes + cost)
+        self.waiting = replace(self.waiting, by_tenant={**self.waiting.by_tenant, tenant: grown})
 
     async def purge(self, tenant: str, limit: int) -> int:
         """Delete at most `limit` outcomes of a tenant, and return their number."""

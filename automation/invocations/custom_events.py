@@ -22,6 +22,7 @@ import logging
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import filterfalse
 from typing import Any, Final, Protocol
 
 from automation.concurrency import large_payloads
@@ -97,7 +98,8 @@ class DeadLetterSink(Protocol):
 class CustomEventRouter:
     """Forwards events to their subscribers. Use it from one event loop only.
 
-    When a loop is stopped, `on_loop` gets the function, the attributes and the reason.
+    When a loop is stopped, `on_loop` gets the function, the attributes and the reason. If a function
+    `must_wait` for room for its outcomes, `defer` stores its start event, or returns False.
     """
 
     def __init__(
@@ -112,10 +114,14 @@ class CustomEventRouter:
         system: System = REAL,
         *,
         on_loop: Callable[[FunctionId, Mapping[str, str], str], None],
+        must_wait: Callable[[FunctionId], bool],
+        defer: Callable[[FunctionId, Message], bool],
         fan_outs: FanOuts | None,
         sends_to_consumer: bool,
         keeps_order: bool,
     ) -> None:
+        self._must_wait = must_wait
+        self._defer = defer
         self._fan_outs = fan_outs
         self._keeps_order = keeps_order
         self._sends_to_consumer = sends_to_consumer
@@ -378,13 +384,22 @@ class CustomEventRouter:
                 functions = await self._threads.call(self._select_reachable, event, functions, trace)
             for function in (function for function in functions if function in missed):
                 await self._threads.call(self._fail, event, function, missed[function], trace)
+            functions = [function for function in functions if function not in missed]
+            # Held events would fall behind later ones, and only the local platform has order with Triggers.
+            waiting = set(filterfalse(self._subscribers.find_ordered, filter(self._must_wait, functions)))
+            for function in waiting:
+                await self._threads.call(self._hold, event, function, trace)
             for message in returned:
                 await self._send(message)
-            functions = [function for function in functions if function not in missed]
+            functions = [function for function in functions if function not in waiting]
             encode_next = start_events(event, functions, trace).__next__
             is_large = len(event.body) > large_payloads.SHORT_BYTES
             for _ in functions:
                 await self._send(await self._threads.call(encode_next) if is_large else encode_next())
+
+    def _hold(self, event: HttpEvent, function: FunctionId, trace: TraceContext) -> None:
+        if not self._defer(function, next(start_events(event, [function], trace))):
+            self._fail(event, function, "its tenant has no room for more outcomes or held events", trace)
 
     def _fail(self, event: HttpEvent, function: FunctionId, reason: str, trace: TraceContext) -> None:
         """Give a subscriber a dead letter. Whoever stores it publishes the outcome."""

@@ -8,11 +8,12 @@ from typing import Any, Final
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.functions.trigger_status import DeliveryProblem, trigger_problem
+from automation.invocations.trigger_changes import TriggerChanges
 from components import naming
 from kn_common.system import REAL, System
 
 TRIGGER_CACHE_SECONDS: Final = 2.0
-"""How long a Trigger's readiness is cached. Events are lost if it is deleted in that time."""
+"""How long a Trigger's readiness is cached. A deletion waits for that long after it has closed one."""
 TRIGGER_LIST_CACHE_SECONDS: Final = 60.0
 """The cache time for function lists, which need one request per Trigger."""
 
@@ -30,7 +31,10 @@ class FunctionTriggers:
         system: System = REAL,
         *,
         sends_to_broker: bool = True,
+        changes: TriggerChanges | None = None,
     ) -> None:
+        self.changes = changes
+        self._event_at: dict[str, float] = {}
         self._system = system
         self._sends_to_broker = sends_to_broker
         self._find_trigger = find_trigger
@@ -47,6 +51,8 @@ class FunctionTriggers:
         names = [function.name]
         names += [naming.CUSTOM_EVENTS_TRIGGER] if takes_others else []
         problem = next(filter(None, map(self._check_trigger, names)), None)
+        if not problem and self.changes and self.changes.awaits_probe(function.name):
+            problem = DeliveryProblem(f"the Trigger {function.name} is being tested", is_cut_off=False)
         (self.unreachable.add if problem else self.unreachable.discard)(function)
         return problem
 
@@ -59,6 +65,36 @@ class FunctionTriggers:
     def are_known_ready(self, names: Iterable[str]) -> bool:
         """Return whether the cached checks of these Triggers pass without a request."""
         return all(self._was_ready(name, TRIGGER_CACHE_SECONDS) for name in names)
+
+    def is_known_delivered(self, name: str, arrived_at: float, *, was_checked: bool) -> bool:
+        """Return whether `find_loss` has nothing to report, without a request."""
+        if not self.are_known_ready([name]):
+            return False
+        self._event_at[name] = self._system.monotonic()
+        return not (self.changes and self.changes.find_doubt(name, arrived_at, was_checked=was_checked))
+
+    def find_loss(self, function: FunctionId, arrived_at: float, *, was_checked: bool) -> str:
+        """Return why the Broker has dropped a start event or may have, given the arrival of its copy."""
+        if self.is_known_delivered(function.name, arrived_at, was_checked=was_checked):
+            return ""
+        if function.name in self._ready_at:  # Another replica may have received the probe since.
+            self._ready_at[function.name] = -math.inf
+        problem = self.check_delivery_cached(function)
+        if problem and not problem.has_queue:
+            return f"{function} cannot receive events: {problem.why}; deploy it, and replay the event"
+        self._event_at[function.name] = self._system.monotonic()
+        doubt = self.changes and self.changes.find_doubt(function.name, arrived_at, was_checked=was_checked)
+        return f"{function} may not have received the event, because {doubt}" if doubt else ""
+
+    def has_recent_event(self, name: str) -> bool:
+        """Return whether this process has just seen a start event for a Trigger."""
+        return self._system.monotonic() - self._event_at.get(name, -math.inf) < TRIGGER_CACHE_SECONDS
+
+    def close(self, function: FunctionId) -> bool:
+        """Announce the deletion of a function's Trigger. Return whether it has one. Raises PlatformError."""
+        is_closed = bool(self.changes and self.changes.close(function.name))
+        self._ready_at.pop(function.name, None)
+        return is_closed
 
     def require_ready(self, function: FunctionId) -> None:
         """Raise DependencyUnavailable while a function's events must not be sent."""
@@ -103,12 +139,12 @@ class FunctionTriggers:
         return self._system.monotonic() - self._ready_at.get(name, -math.inf) < seconds
 
     def _check_trigger(self, name: str) -> DeliveryProblem | None:
-        started_at = self._system.monotonic()
-        problem = (
-            trigger_problem(name, self._find_trigger(name), self._system.now())
-            if self._find_trigger
-            else None
-        )
+        started_at, problem = self._system.monotonic(), None
+        if self._find_trigger:
+            trigger = self._find_trigger(name)
+            problem = trigger_problem(name, trigger, self._system.now())
+            if self.changes:
+                self.changes.observe(name, None if problem and not problem.has_queue else trigger)
         if problem:
             self._ready_at.pop(name, None)
         else:

@@ -27,6 +27,7 @@ from automation.functions.failure_kinds import FailureKind, classify_knative_mes
 from automation.functions.inputs import BlockedRoute, RolloutObserved
 from automation.functions.pod_status import condition, pod_failure
 from automation.invocations.function_triggers import FunctionTriggers
+from automation.invocations.trigger_changes import TriggerStore
 from automation.periodic.periodic_tasks import Isolated
 from automation.rollouts.revision_cleanup import RevisionStore
 from components.manifests.function import NUMBER, ON, ROLLOUT
@@ -46,7 +47,7 @@ _MAX_CONCURRENT_ROLLOUTS: Final = 8
 """Number of rollouts that advance concurrently. Each waits for the cluster and the state backend."""
 
 
-class ServiceObserver(RevisionStore, Protocol):
+class ServiceObserver(TriggerStore, RevisionStore, Protocol):
     """Reads functions' Knative Services. Calls take a few seconds and raise DependencyUnavailable."""
 
     def list_pending_rollouts(self) -> Sequence[Json]:
@@ -78,9 +79,6 @@ class ServiceObserver(RevisionStore, Protocol):
 
     def allow_scale_to_zero(self, function: FunctionId, revisions: Collection[str]) -> None:
         """Let revisions scale to zero while they receive no requests."""
-
-    def trigger(self, name: str) -> Json | None:
-        """Return a Trigger, or None if it does not exist."""
 
     def list_ping_sources(self, function: FunctionId) -> Sequence[Json]:
         """Return the PingSources of a function's schedules. There are none without Knative Eventing."""

@@ -3,7 +3,8 @@
     runs/held/{tenant}/{function}/{time}_{unique ID}.env-{hash}    a JSON line with the headers, and the body
 
 A Trigger cannot be paused, and loses its queue when it is deleted. In both delivery modes, the events of a
-suspended function therefore go to the control plane, as those of a durable function do.
+suspended function therefore go to the control plane, as those of a durable function do. With Triggers, a
+tenant that has no room for outcomes gets its custom events held here too.
 """
 
 import contextlib
@@ -11,6 +12,7 @@ import datetime
 import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import replace
 from functools import partial
 from itertools import dropwhile, filterfalse, islice, takewhile
 from typing import Final
@@ -26,6 +28,7 @@ from automation.functions.backlog import Backlog
 from automation.outbox.cloudevents import Message
 from automation.outbox.sinks import EventRejected
 from automation.quotas.storage_budget import StorageBudget, compute_cost, locate_budgets
+from automation.quotas.tenant_records import MAX_AGE_SECONDS
 from components import naming
 from kn_common.expiring_cache import ExpiringCache
 
@@ -43,7 +46,7 @@ _RELEASE_MARGIN: Final = _EXPIRY_MARGIN + datetime.timedelta(minutes=5)
 """Older events are left to expire. Otherwise one could run while another replica reports it as expired."""
 _TIME_FORMAT: Final = "%Y%m%dT%H%M%S.%f"
 _KEY: Final = re.compile(rf"{FOLDER}[^/]+/[^/]+/[0-9]{{8}}T[0-9]{{6}}\.[0-9]{{6}}_[^/]+")
-_EXPIRED: Final = "the event expired while its function was paused or its tenant was suspended"
+_EXPIRED: Final = "the event expired while its function was paused or its tenant was stopped"
 
 
 class HeldEvents:
@@ -77,6 +80,14 @@ class HeldEvents:
             key = f"{FOLDER}{function}/{deps.clock():{_TIME_FORMAT}}_{deps.system.uuid().hex}"
             deps.objects.put(key + deps.ownership.key_suffix, stored, "application/octet-stream")
         return has_room
+
+    def defer(self, function: FunctionId, start: Message) -> bool:
+        """Store the start event of an active function, until its tenant has room for outcomes again."""
+        tenants, now = self._deps.tenants, self._deps.clock().timestamp()
+        # `Suspensions` looks for the events of a tenant whose record has changed recently.
+        if tenants.read(function.owner).changed_at < now - MAX_AGE_SECONDS:
+            tenants.update(function.owner, partial(replace, changed_at=now))
+        return self.add(function, {"content-type": start.content_type, **start.headers}, start.body)
 
     def list_functions(self, tenant: str = "") -> list[FunctionId]:
         """Return the functions of one or all tenants that have events."""

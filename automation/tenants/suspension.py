@@ -49,7 +49,9 @@ class Suspensions:
         *,
         read_queued: Callable[[FunctionId], Backlog | None],
         rebuild: Callable[[FunctionId], None],
+        has_outcome_room: Callable[[str], bool],
     ) -> None:
+        self._has_outcome_room = has_outcome_room
         self._deps = deps
         self._held = held
         self._apply = apply
@@ -87,6 +89,8 @@ class Suspensions:
         due = [each.function for each in outdated if not (is_draining and each.is_suspended)]
         with deps.system.executor(_THREADS, TASK) as pool:
             map_in_context(pool, self._update, due)
+        if not self._has_outcome_room(tenant):
+            return
         unsettled = {each.function for each in outdated}
         unsettled |= {each.function for each in functions if each.shutdown and each.shutdown.is_resuming}
         resumed = [

@@ -245,6 +245,9 @@ class Services(Fake):
     def trigger(self, name):
         return {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
 
+    def annotate_trigger(self, name, annotations):
+        return False
+
     def list_ping_sources(self, function):
         return []
 

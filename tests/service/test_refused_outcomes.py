@@ -11,7 +11,8 @@ from automation.functions.waiting_outcomes import WaitingOutcomes
 from automation.invocations.subscribers import Subscription
 from automation.outbox.sinks import EventNotAccepted, EventRejected
 from automation.quotas.tenant_records import State, TenantRecord
-from components.event_paths import CALLBACK_RECEIVER_HEADER
+from components.event_paths import CALLBACK_RECEIVER_HEADER, CUSTOM_EVENTS_PATH
+from components.settings.functions import FunctionSettings
 from tests.automation.fakes import Broker
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text
@@ -20,6 +21,7 @@ from tests.service.rest_harness import bearer, client_of
 from tests.service.test_backlogs import AMQP, INVOKE, ORDER
 from tests.service.test_backlogs import deployed as deployed
 from tests.service.test_backlogs import neighbours as neighbours
+from tests.service.test_tenant_management import Platform
 
 PATH = "/tenants/tp1/outcomes"
 
@@ -181,3 +183,26 @@ async def test_outcomes_in_the_queues_of_the_consumer_are_shown_and_purged(deplo
     assert (await client_of(world).delete(PATH)).json() == {"purged": 7, "complete": True}
     queue = "lambda-events-dev-backlog-of-outcomes:tp1"
     assert neighbours.bodies("/outcomes/purge") == [{"tenant": "tp1", "queue": queue}]
+
+
+async def test_shared_events_of_a_tenant_without_room_are_held_until_it_has_room(make, backend):
+    functions = FunctionSettings(shared_sources=("chain",))
+    world = make(Platform, parts={"outcome_sink": backend}, settings={"functions": functions})
+    for name in ("tp1/app", "other/app"):
+        await world.create(name)
+        world.automation.subscribers.put(world.function, Subscription('[{"type": "block"}]'))
+    world.automation.stored_callbacks.waiting = WaitingOutcomes(limit_bytes=16 * 1024)
+    await deliver(world, tenant="other")
+
+    block = binary("block", {"n": 1}, source="chain")
+    assert (await Client(world.app).post_event(block, CUSTOM_EVENTS_PATH)).status_code == 202
+    await world.settle()
+    assert [start["source"] for start in world.starts.sent] == ["network.notifi.tp1"]
+    assert (await world.api.json("/functions/other/app"))["status"]["backlog"]["events"] == 1
+
+    backend.error = None
+    await world.automation.stored_callbacks.run_once()
+    await world.settle()
+    first, released = world.starts.sent
+    assert (released["source"], released["invocation"]) == ("network.notifi.other", first["invocation"])
+    assert not world.parts.tenants.get("other").changed_at

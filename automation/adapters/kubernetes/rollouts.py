@@ -25,6 +25,7 @@ class KubernetesRollouts(NamespaceClient):
         super().__init__(settings)
         self._has_eventing = settings.triggers
         self._revisions = self._path("/apis/serving.knative.dev/v1", "revisions")
+        self._triggers = self._path("/apis/eventing.knative.dev/v1", "triggers")
         self._rejected = RejectedRevisions(self._client, self._revisions)
 
     def list_pending_rollouts(self) -> list[dict[str, Any]]:
@@ -96,7 +97,10 @@ class KubernetesRollouts(NamespaceClient):
                 self.annotate_revision(name, {MIN_SCALE: "0"})
 
     def trigger(self, name: str) -> dict[str, Any] | None:
-        return self._find(self._path("/apis/eventing.knative.dev/v1", f"triggers/{name}"))
+        return self._find(f"{self._triggers}/{name}")
+
+    def annotate_trigger(self, name: str, annotations: Mapping[str, str]) -> bool:
+        return self._patch(f"{self._triggers}/{name}", {"metadata": {"annotations": annotations}})
 
     def list_ping_sources(self, function: FunctionId) -> list[dict[str, Any]]:
         path = self._path("/apis/sources.knative.dev/v1", "pingsources")

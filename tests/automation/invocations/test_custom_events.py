@@ -60,6 +60,8 @@ async def route(message, refusal=None, unknown=None, trigger=None, letters=None)
         FunctionTriggers(trigger),
         letters,
         on_loop=Mock(),
+        must_wait=lambda function: False,
+        defer=Mock(),
         fan_outs=None,
         keeps_order=False,
         sends_to_consumer=False,

@@ -43,6 +43,8 @@ async def receives(entry, sender, tenant=None, find=None):
             Mock(),
             Mock(),
             on_loop=Mock(),
+            must_wait=lambda function: False,
+            defer=Mock(),
             fan_outs=None,
             keeps_order=False,
             sends_to_consumer=False,
