@@ -46,7 +46,6 @@ from installer.restore_plan import plan_restore
 from kn_common.kubernetes_client.rest import NotFound
 from kn_lambda.child_processes import exit_on_signals
 from kn_lambda.config.settings import config_file, read_config
-from kn_lambda.terminal.output import sanitize
 
 _MIB: Final = 1024 * 1024
 _STORAGE_WARNING: Final = (
@@ -276,15 +275,14 @@ def _restore(session: Inspection, args: argparse.Namespace) -> None:
         _check_origin(origin, environment.origin)
         content = _describe(backup.entries) if origin.buckets else "the secrets"
         session.terminal.warn(
-            sanitize(f"{args.file} has {content} of {origin.namespace} in {origin.cluster}")
-            + sanitize(f", from {origin.created_at}")
+            f"{args.file} has {content} of {origin.namespace} in {origin.cluster}, from {origin.created_at}"
         )
         secrets = _select_secrets(session, args, backup, environment)
 
         def restore_data() -> None:
             for manifest in secrets:
                 if environment.secrets.create(manifest):
-                    session.terminal.warn(sanitize(f"restored {describe_secret(manifest)}"))
+                    session.terminal.warn(f"restored {describe_secret(manifest)}")
             if origin.buckets:
                 _restore_objects(session, args, backup, environment)
 
@@ -320,15 +318,11 @@ def _select_secrets(
     skipped = _find_skipped_secrets(backup, environment)
     for manifest in manifests:
         if manifest["metadata"]["name"] in skipped:
-            console.warn(
-                f"  {sanitize(describe_secret(manifest))} is skipped, because its tenant was deleted"
-            )
+            console.warn(f"  {describe_secret(manifest)} is skipped, because its tenant was deleted")
             continue
         exists = environment.secrets.exists(manifest)
         missing += [] if exists else [manifest]
-        console.warn(
-            f"  {sanitize(describe_secret(manifest))} {'exists, and is kept' if exists else 'is to be added'}"
-        )
+        console.warn(f"  {describe_secret(manifest)} {'exists, and is kept' if exists else 'is to be added'}")
     if args.dry_run or not missing:
         return []
     _confirm(console, args, "the secrets", "They include any that were deleted or revoked after the backup.")
@@ -368,7 +362,7 @@ def _restore_objects(
             f"  {plan.skipped_count:>7}  out of date, such as delivered events, to be skipped"
         )
         for note in plan.notes:
-            console.warn(f"  {sanitize(note)}")
+            console.warn(f"  {note}")
         if args.dry_run:
             return
         if plan.missing or plan.changed or plan.tenants:

@@ -14,7 +14,7 @@ from engine.cli.exit_codes import CliError
 from kn_lambda.api.client import Service
 from kn_lambda.config.settings import resolve_settings
 from kn_lambda.errors import CommandError
-from kn_lambda.terminal.output import sanitize, summarize_names
+from kn_lambda.terminal.output import summarize_names
 from kn_lambda.views.conditions import environment_status
 
 STALL_SECONDS: Final = 600
@@ -82,7 +82,7 @@ def _describe_remaining(lagging: Sequence[LaggingFunctionJson] | None) -> str:
         )
     failed_first = sorted(lagging, key=lambda function: not function["error"])
     lines = [
-        f"  {function['function']}: {sanitize(function['error'] or 'not updated yet')}"
+        f"  {function['function']}: {function['error'] or 'not updated yet'}"
         for function in failed_first[:_MAX_LISTED]
     ]
     lines += [f"  and {len(lagging) - _MAX_LISTED} more"] if len(lagging) > _MAX_LISTED else []

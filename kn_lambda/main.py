@@ -157,5 +157,7 @@ def _run(target: str, args: Namespace) -> int:
 
 
 def _print(text: str) -> int:
-    sys.stdout.write(f"{text}\n")
+    from kn_common.terminal_text import escape_controls
+
+    sys.stdout.write(f"{escape_controls(text)}\n")
     return 0

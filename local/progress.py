@@ -13,7 +13,7 @@ from rich.spinner import Spinner
 from rich.table import Table
 from rich.text import Text
 
-from kn_lambda.terminal.output import sanitize
+from kn_common.terminal_text import escape_controls
 
 
 class Phase(enum.StrEnum):
@@ -144,4 +144,4 @@ def _table(phases: list[Phase], title: str | None = None) -> Table:
 
 def literal_text(value: object, style: str = "") -> Text:
     """Return text without markup. Brackets are literal, and control characters are escaped."""
-    return Text("\n".join(map(sanitize, str(value).replace("\r\n", "\n").split("\n"))), style)
+    return Text(escape_controls(str(value)), style)

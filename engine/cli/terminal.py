@@ -15,6 +15,7 @@ from rich.text import Text
 from engine.cli.exit_codes import CliError
 from engine.reporting.masking import masked
 from kn_common import textfiles
+from kn_common.terminal_text import escape_controls
 
 
 @dataclass(frozen=True)
@@ -32,17 +33,17 @@ class Terminal:
     def echo(self, text: str | Text = "") -> None:
         """Write to the standard output.
 
-        Plain strings are written unchanged, because other programs may read them.
+        Outside a terminal, plain strings are written unchanged, because other programs may read them.
         """
         if isinstance(text, str):
-            self.out.file.write(f"{text}\n")
+            self.out.file.write(f"{escape_controls(text) if self.out.is_terminal else text}\n")
             self.out.file.flush()
         else:
-            self.out.print(text, soft_wrap=True)
+            self.out.print(_escape(text), markup=False, soft_wrap=True)
 
     def warn(self, text: str | Text) -> None:
         """Write to the standard error."""
-        self.err.print(text, markup=False, highlight=False, soft_wrap=True)
+        self.err.print(_escape(text), markup=False, highlight=False, soft_wrap=True)
 
     def trace(self, error: BaseException) -> None:
         """Write a stack trace to the standard error, including the causes."""
@@ -146,3 +147,9 @@ def table(header: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
         "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
         for row in cells
     )
+
+
+def _escape(text: str | Text) -> str | Text:
+    """Escape control characters. Text that has any loses its styles."""
+    escaped = escape_controls(str(text))
+    return text if escaped == str(text) else escaped

@@ -21,7 +21,7 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import require_tenant
 from kn_lambda.similar_names import find_similar, resembles_production
 from kn_lambda.terminal.function_labels import describe_target, remember_tenant
-from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.output import Output
 from kn_lambda.terminal.prompts import can_prompt, confirm
 
 _CREATING_COMMANDS: Final = ("deploy", "plan", "secret set", "secret import")
@@ -55,9 +55,9 @@ def announce_targets(service: Service, args: Namespace, names: Iterable[str]) ->
     output = _create_output(args)
     for tenant_id, name in {name.partition("/")[0]: name for name in names}.items():
         remember_tenant(tenant_id)
-        output.info(sanitize(f"target: {describe_target(tenant_id)}{_describe_context(service.settings)}"))
+        output.info(f"target: {describe_target(tenant_id)}{_describe_context(service.settings)}")
         if contradiction := next(_find_contradictions(service.settings, tenant_id), ""):
-            raise CommandError(sanitize(contradiction), Exit.USAGE_ERROR)
+            raise CommandError(contradiction, Exit.USAGE_ERROR)
         doubts: list[str] = []
         # A deployed function proves that its stage exists, which saves listing the stages.
         if args.command in _CREATING_COMMANDS and not ("/" in name and service.has_revision(name)):
@@ -66,12 +66,12 @@ def announce_targets(service: Service, args: Namespace, names: Iterable[str]) ->
             doubts += _check_file_name(service, output, Path(args.file), tenant_id)
         # Temporary stages are often named after branches, and a mistaken one ends by itself.
         if doubts and not args.confirm_target and not vars(args).get("ttl"):
-            problem = sanitize("\n".join(doubts))
+            problem = "\n".join(doubts)
             if args.plan or vars(args).get("yes") or not can_prompt(args, output):
                 raise CommandError(
                     f"{problem}\n  if that is intended, add --confirm-target", Exit.USAGE_ERROR
                 )
-            question = f"{problem}\ncontinue with {sanitize(describe_target(tenant_id))}"
+            question = f"{problem}\ncontinue with {describe_target(tenant_id)}"
             confirm(question, Namespace(**{**vars(args), "yes": False}), output)
 
 

@@ -9,7 +9,7 @@ from kn_lambda.api.connection import connect_service
 from kn_lambda.api.transport import build_path, function_path
 from kn_lambda.deployments.dry_runs import print_dry_run, require_permission
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.output import Output
 from kn_lambda.terminal.prompts import confirm
 
 
@@ -34,7 +34,7 @@ def _purge_outcomes(args: Namespace, output: Output) -> None:
         outcomes = TenantOutcomes(count=waiting["count"], age_seconds=waiting["age_seconds"])
         subject = f"the waiting outcomes of tenant {tenant} ({outcomes})"
         if waiting["error"]:
-            output.info(f"last error: {sanitize(waiting['error'])}")
+            output.info(f"last error: {waiting['error']}")
         if args.plan:
             print_dry_run(output, f"{subject} would be deleted", tenant, outcomes=waiting)
             return
@@ -53,7 +53,7 @@ def _purge_events(args: Namespace, output: Output) -> None:
         status = service.get_function(name).get("status")
         backlog = status.get("backlog") if status else None
         require_permission(service, "operate")
-        size = f" ({sanitize(str(Backlog.from_json(backlog)))})" if backlog else ""
+        size = f" ({Backlog.from_json(backlog)})" if backlog else ""
         subject = f"the backlog of {name}{size} and its overflow in the dead-letter queue"
         if args.plan:
             print_dry_run(output, f"{subject} would be deleted", name, backlog=backlog)

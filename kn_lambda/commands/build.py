@@ -14,7 +14,7 @@ from kn_lambda.deployments import dry_runs
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import folder_of, listed_stage, name_of
 from kn_lambda.terminal.function_labels import add_stage_column, label_functions
-from kn_lambda.terminal.output import Output, sanitize, sanitize_lines, table
+from kn_lambda.terminal.output import Output, table
 
 _ABORT_REASONS: Final = ("cancelled", "superseded", "deleted")
 """The API reports these builds as failed, although nothing is wrong with their code."""
@@ -49,9 +49,7 @@ def list_builds(args: Namespace, output: Output) -> None:
     elif not rows:
         command = f"deploy {folder_of(name)}" if name else "init hello && kn-lambda deploy hello"
         hint = f"no builds found; to start one: kn-lambda {command}"
-        output.info(
-            f"no builds found with correlation ID {sanitize(args.correlation)}" if args.correlation else hint
-        )
+        output.info(f"no builds found with correlation ID {args.correlation}" if args.correlation else hint)
 
 
 def logs(args: Namespace, output: Output) -> int:
@@ -60,7 +58,7 @@ def logs(args: Namespace, output: Output) -> int:
         build = _resolve_build_id(service, args.build)
         for name, data, id_ in service.stream_events(build_path("builds", build, "logs")):
             if name == "message":
-                output.line({"number": int(id_), "line": data}, sanitize(data))
+                output.line({"number": int(id_), "line": data}, data)
             elif name == "waits":
                 print_wait_reason(data, output)
             elif name == "end":
@@ -80,16 +78,16 @@ def follow_build(
             if name == "waits":
                 print_wait_reason(data, output)
             elif name == "message" and (verbose or not data.startswith("INFO[")):
-                output.info(f"  {output.colorize('dim', sanitize(data))}")
+                output.info(f"  {output.colorize('dim', data)}")
             if time.monotonic() >= deadline:
                 return
     except CommandError as error:
-        output.info(f"  the build continues, but its log is unavailable: {sanitize_lines(error.message)}")
+        output.info(f"  the build continues, but its log is unavailable: {error.message}")
 
 
 def print_wait_reason(data: str, output: Output) -> None:
     """Print why a build has not started yet."""
-    output.info(f"  {sanitize(json.loads(data)['why'])}")
+    output.info(f"  {json.loads(data)['why']}")
 
 
 def cancel(args: Namespace, output: Output) -> None:
@@ -110,7 +108,7 @@ def _post_action(args: Namespace, output: Output, action: str) -> None:
             preview(service, build, output)
             return
         response = service.post(build_path("builds", build, action))
-    output.result(response, label_functions(sanitize(response["message"])), [response.get("build_id", build)])
+    output.result(response, label_functions(response["message"]), [response.get("build_id", build)])
 
 
 def _resolve_build_id(service: Service, text: str) -> str:
@@ -127,6 +125,6 @@ def _resolve_build_id(service: Service, text: str) -> str:
 def _report_result(build: BuildOutcomeJson, output: Output) -> int:
     if build["status"] == "succeeded":
         return Exit.DONE
-    reason = sanitize_lines(build["message"] or build["reason"] or "")
+    reason = build["message"] or build["reason"] or ""
     output.info(f"{output.colorize('red', build['status'])}: {reason}")
     return Exit.FAILED

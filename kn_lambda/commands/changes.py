@@ -20,7 +20,7 @@ from kn_lambda.deployments.plans import other_user_flag, print_reply, send_chang
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import name_of
 from kn_lambda.terminal.function_labels import add_stage_column, label_functions
-from kn_lambda.terminal.output import Output, sanitize, table
+from kn_lambda.terminal.output import Output, table
 from kn_lambda.terminal.prompts import can_prompt, confirm
 from kn_lambda.views import conditions
 from kn_lambda.views.run_formatting import RUN_CHARACTERS, describe_difference, invocation_label
@@ -69,7 +69,7 @@ def reject(args: Namespace, output: Output) -> None:
             dry_runs.preview_plan_decision(service, args.pending_plan, output, approves=False)
             return
         response = service.post(build_path("plans", args.pending_plan, "reject"), {"reason": args.reason})
-    output.result(response, label_functions(sanitize(response["message"])), [args.pending_plan])
+    output.result(response, label_functions(response["message"]), [args.pending_plan])
 
 
 def show_replay_test(args: Namespace, output: Output) -> None:
@@ -91,8 +91,7 @@ def show_replay_test(args: Namespace, output: Output) -> None:
     verdict = replay_test["verdict"]["text"] if replay_test["verdict"] else "no verdict"
     status_text = replay_test["status"].replace("_", " ")
     heading = (
-        f"replay test {replay_test['id']} against revision {replay_test['beside']} ({status_text}): "
-        f"{sanitize(verdict)}"
+        f"replay test {replay_test['id']} against revision {replay_test['beside']} ({status_text}): {verdict}"
     )
     text = f"{heading}\n\n" + table(("INVOCATION", "EVENT", "RESULT", "DETAILS"), rows)
     output.result(replay_test, text, [entry["id"] for entry in differing])
@@ -204,7 +203,7 @@ def _warn_of_wider_access(
     if not widening:
         return ""
     warning = f"this rollback widens access: {widening}"
-    output.info(sanitize(warning))
+    output.info(warning)
     return warning
 
 

@@ -14,10 +14,11 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
+from kn_common.terminal_text import to_one_line
 from kn_lambda.command_list import ALIASES, COMMANDS
 from kn_lambda.errors import CommandError
 from kn_lambda.terminal.flags import COMMON, FLAGS
-from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.output import Output
 
 _BASH: Final = r"""
 _kn_lambda() {
@@ -223,7 +224,7 @@ def _suggest_from_server(name: str, current: str, previous: Iterable[str]) -> It
             yield from ((item["id"][:12], f"{item['subject']}: {item['cause']}") for item in letters)
         elif name == "run":
             runs = service.get_as(RunListJson, "/runs", limit=100)["runs"]
-            yield from ((item["id"][:RUN_CHARACTERS], sanitize(status_message(item))) for item in runs)
+            yield from ((item["id"][:RUN_CHARACTERS], to_one_line(status_message(item))) for item in runs)
         elif name in ("step", "from"):
             run = service.get_run(next(filter(_RUN_ID.fullmatch, words), "-"))
             steps = (run.get("waits_for") if name == "step" else run.get("steps")) or ()

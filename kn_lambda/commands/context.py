@@ -21,7 +21,7 @@ from kn_lambda.config.settings import (
 from kn_lambda.deployments.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal import prompts
-from kn_lambda.terminal.output import Output, sanitize, table
+from kn_lambda.terminal.output import Output, table
 
 
 def list_contexts(args: Namespace, output: Output) -> None:
@@ -95,7 +95,7 @@ def set_context(args: Namespace, output: Output) -> None:
             "it is now the current context; to switch to the local platform: kn-lambda context use local"
         )
     elif current != args.context_name:
-        output.info(f"the current context is still {sanitize(str(current))}")
+        output.info(f"the current context is still {current}")
         output.info(f"  next: kn-lambda context use {shlex.quote(args.context_name)}")
 
 

@@ -20,7 +20,7 @@ from kn_lambda.project.applications import find_application, list_possible_names
 from kn_lambda.project.function_names import find_function_folders
 from kn_lambda.project.function_yaml import list_declared_functions
 from kn_lambda.project.unused_declarations import describe_unused_manifests, read_git_exclusions
-from kn_lambda.terminal.output import Output, sanitize, summarize_names
+from kn_lambda.terminal.output import Output, summarize_names
 
 _SINGLE_FUNCTION_FLAGS: Final = ("name", "image", "id", "plan_id")
 """Flags that apply to a single function only."""
@@ -117,7 +117,7 @@ def _find_folders(args: Namespace, service: Service, output: Output) -> dict[Pat
     unused = (describe_unused_manifests(root, folders) for root in roots if not args.image)
     for warning in dict.fromkeys(chain.from_iterable(unused)):
         output.warn(warning)
-    if names := [sanitize(path) for path in unrecognized if path.resolve() not in folders]:
+    if names := [str(path) for path in unrecognized if path.resolve() not in folders]:
         output.info(
             f"no function found in {summarize_names(names)}; add a function.yaml to mark a folder as a "
             f"function"
@@ -138,7 +138,7 @@ def _skip_ignored(
         for folder in ignored
         if taken.intersection(list_possible_names(folder)) or not _is_deployed(folder, args, service)
     ]
-    message = f"skipped {sanitize(summarize_names(list(map(str, skipped))))}, which Git ignores"
+    message = f"skipped {summarize_names(list(map(str, skipped)))}, which Git ignores"
     if skipped == found:
         raise CommandError(f"{message}; name a folder to deploy it anyway", Exit.USAGE_ERROR)
     if skipped:

@@ -15,7 +15,7 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import application_ids, git
 from kn_lambda.project.function_names import name_of
 from kn_lambda.project.unused_declarations import list_remaining_names
-from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.output import Output
 from kn_lambda.terminal.prompts import can_prompt
 
 
@@ -43,7 +43,7 @@ def claim_function(
     if args.plan or args.yes or can_prompt(args, output):
         claim["replaces"] = recorded
     return (
-        f"{name_of(current)} belongs to the application {sanitize(recorded)}, and this deployment "
+        f"{name_of(current)} belongs to the application {recorded}, and this deployment "
         f"of {claim['id']} replaces it"
     )
 

@@ -40,7 +40,7 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import git
 from kn_lambda.project.missing_files import remedy_for_missing
 from kn_lambda.terminal.function_labels import add_stage_column
-from kn_lambda.terminal.output import Output, sanitize, summarize_names, table
+from kn_lambda.terminal.output import Output, summarize_names, table
 
 _UNCHANGED: Final = "unchanged"
 _READY: Final = "ready"
@@ -192,7 +192,7 @@ class Release:
             if is_warning:
                 self._output.warn(text)
             else:
-                self._output.info(f"{sanitize(summarize_names(labels))}: {text}")
+                self._output.info(f"{summarize_names(labels)}: {text}")
         for (_, key), members in missing.items():
             self._report_missing_value(key, members)
         prepared = [member.prepared for member in self._members if member.prepared]
@@ -205,7 +205,7 @@ class Release:
         member.current = current = find_current(service, name)
         if member.was_found and current and (manager := current.get("managed_by")):
             member.result = _MANAGED
-            output.info(f"skipped, because {sanitize(manager)} manages it")
+            output.info(f"skipped, because {manager} manages it")
             return
         with self._cluster_access:
             member.missing_secrets = deploy.resolve_settings(member.args, service, name, member.data, output)
@@ -237,7 +237,7 @@ class Release:
                     if skips_unchanged and find_effect(plan) != "function" and not member.takeover_warning:
                         member.reply, member.result = plan["reply"], _UNCHANGED
                         for note in plan["reply"].get("notes", ()):
-                            self._output.info(sanitize(f"{member.label}: {note}"))
+                            self._output.info(f"{member.label}: {note}")
                     elif self._args.plan:
                         member.reply, member.result = plan, plan["status"]
 
@@ -314,7 +314,7 @@ class Release:
                 outcome = deployment_outcome(function, function["revision"])
                 if outcome or rollout["percent"] < 100:
                     traffic = f"revision {function['revision']} {describe_rollout_traffic(rollout)}"
-                    self._output.info(sanitize(f"{member.label}: {outcome.line if outcome else traffic}"))
+                    self._output.info(f"{member.label}: {outcome.line if outcome else traffic}")
 
     def _submit(self, member: Member) -> None:
         assert member.prepared is not None
@@ -326,7 +326,7 @@ class Release:
             return
         message = reply["message"]
         has_name = message.startswith(stages.format_name(member.name))
-        self._output.info(sanitize(message if has_name else f"{member.label}: {message}"))
+        self._output.info(message if has_name else f"{member.label}: {message}")
         for note in notes_of(reply):
             self._output.info(f"  {note}")
 
@@ -386,7 +386,7 @@ class Release:
     def _print_errors(self) -> None:
         for (message, hint), members in self._errors.items():
             labels = summarize_names([member.label for member in members])
-            self._output.error(CommandError(message, hint=hint), sanitize(labels))
+            self._output.error(CommandError(message, hint=hint), labels)
         self._errors.clear()
 
     def _report(self) -> None:

@@ -11,7 +11,7 @@ from kn_lambda.api.connection import connect_service
 from kn_lambda.api.deployed_code import download_archive
 from kn_lambda.api.transport import function_path
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.output import Output
 
 _CONFIGURATION: Final = "configuration"
 _COLOURS: Final = {"+": "green", "-": "red", "@": "dim"}
@@ -50,7 +50,7 @@ def diff(args: Namespace, output: Output) -> None:
 
 def _colorize(line: str, output: Output) -> str:
     colour = "bold" if line.startswith(("---", "+++")) else _COLOURS.get(line[:1])
-    return output.colorize(colour, sanitize(line), output.out) if colour else sanitize(line)
+    return output.colorize(colour, line, output.out) if colour else line
 
 
 def _select_revisions(
@@ -102,4 +102,4 @@ def _print_drift(service: Service, name: str, output: Output, *, dry_run: bool) 
             f"    {difference['path']}: {difference['recorded']} → {difference['found']}"
             for difference in resource.get("properties", ())
         ]
-    output.result(drift, "\n".join(map(sanitize, lines)))
+    output.result(drift, "\n".join(lines))

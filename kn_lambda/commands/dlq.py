@@ -18,7 +18,7 @@ from kn_lambda.api.transport import build_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import ids_of, require_tenant, select_scope
 from kn_lambda.terminal.function_labels import add_stage_column, describe_target
-from kn_lambda.terminal.output import Output, format_pairs, sanitize, table
+from kn_lambda.terminal.output import Output, format_pairs, table
 from kn_lambda.terminal.prompts import confirm
 from kn_lambda.views.run_formatting import RUN_CHARACTERS, first_line
 
@@ -131,7 +131,7 @@ def replay(args: Namespace, output: Output) -> None:
             request = _confirm_selection(service, selection, "replay {}", limit, args, output)
             result = _replay_batches(service, request, output)
     failed = [f"{failure['id'][:12]}: {failure['error']}" for failure in result["failures"]]
-    output.result(result, "\n".join([f"{result['replayed']} replayed", *map(sanitize, failed)]))
+    output.result(result, "\n".join([f"{result['replayed']} replayed", *failed]))
     if result["stopped"]:
         output.info(f"the replay stopped early: {result['stopped']}")
     if args.is_unlimited and (failed or result["stopped"]):
@@ -217,7 +217,7 @@ def _confirm_selection(
     count = min(total, limit)
     if count:
         letters = "1 dead letter" if count == 1 else f"{count} dead letters"
-        letters += f" with event ID {sanitize(args.event)}" if args.event else ""
+        letters += f" with event ID {args.event}" if args.event else ""
         letters += f" with cause {args.cause}" if args.cause else ""
         if _names_function(args):
             scope = _describe_scope(service.qualify_name(args.letter))

@@ -22,7 +22,7 @@ from kn_lambda.deployments.restoration import all_functions, broker_problem
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import name_of
 from kn_lambda.terminal.hints import make_copyable
-from kn_lambda.terminal.output import Output, sanitize_lines
+from kn_lambda.terminal.output import Output
 from kn_lambda.views import conditions
 
 CheckResult = tuple[str, bool | None, str, str]
@@ -49,7 +49,7 @@ def doctor(args: Namespace, output: Output) -> int:
         if output.format == "table":
             output.line(
                 None,
-                f"{output.format_status(ok)}  {_LABELS.get(name, name):<14} {sanitize_lines(details)}"
+                f"{output.format_status(ok)}  {_LABELS.get(name, name):<14} {details}"
                 + ("" if ok else f"\n      {make_copyable(remedy)}"),
             )
     failed = [name for name, ok, _, _ in results if ok is False]
@@ -208,6 +208,6 @@ def _check_functions(service: Service) -> Iterator[CheckResult]:
 def _remedy(condition: ConditionJson) -> str:
     """Return the remedy for a condition. It never suggests running this command again."""
     if condition["note"] and not condition["remedies"]:
-        return sanitize_lines(condition["note"])
+        return condition["note"]
     command = next(iter(conditions.remedy_commands([condition])), "ls")
     return _ENV_DOCTOR_HINT if command == "doctor" else f"kn-lambda {command}"

@@ -17,7 +17,7 @@ from kn_lambda.deployments.restoration import Plan
 from kn_lambda.errors import CommandError, Exit, UnreachableError
 from kn_lambda.project.function_names import name_of
 from kn_lambda.terminal.function_labels import add_stage_column
-from kn_lambda.terminal.output import Output, sanitize, table
+from kn_lambda.terminal.output import Output, table
 
 _ACTION_LABELS: Final = {
     "heal": "can be restored immediately",
@@ -160,9 +160,9 @@ def _run_plans(service: Service, plans: list[Plan], output: Output) -> list[Plan
         for number, plan in enumerate(restoration.run_plans(service, pending), 1):
             is_running = plan["action"] == "none"
             unrestored += [] if is_running else [plan]
-            result = f"is restored, but {sanitize(plan['why'])}" if plan["why"] else "is running"
+            result = f"is restored, but {plan['why']}" if plan["why"] else "is running"
             status = f"{result if is_running else 'was not restored'} ({time.monotonic() - started_at:.1f} s)"
-            output.info(f"  {number} of {len(pending)}  {sanitize(name_of(plan))} {status}")
+            output.info(f"  {number} of {len(pending)}  {name_of(plan)} {status}")
     except KeyboardInterrupt:
         raise KeyboardInterrupt(
             "the restores that have already started continue\n  to restore the rest: kn-lambda env restore"
@@ -199,7 +199,7 @@ def _format_summary(plans: list[Plan]) -> str:
                 f"  {counts[action]:>5}  {_ACTION_LABELS[action]}{_format_action_note(plans, action)}"
             )
             lines += (
-                f"         {sanitize(text)}"
+                f"         {text}"
                 for plan in plans
                 if plan["action"] == action
                 for text in _describe_problems(plan)

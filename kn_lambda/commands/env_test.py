@@ -10,7 +10,7 @@ from kn_lambda.api.targets import announce_targets
 from kn_lambda.commands.smoke_test import NotVerified, SmokeTest
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.flags import parse_duration
-from kn_lambda.terminal.output import TABLE, Output, sanitize
+from kn_lambda.terminal.output import TABLE, Output
 
 
 @dataclass(frozen=True)
@@ -48,7 +48,7 @@ class _Report:
         self.results.append(result)
         if self._output.format == TABLE:
             label = self._output.format_status(ok)
-            summary = "" if ok is False else f"  {sanitize(details)}"  # The error follows on standard error.
+            summary = "" if ok is False else f"  {details}"  # The error follows on standard error.
             self._output.line(None, f"{label}  {phase:<7} {result.seconds:>5.1f} s{summary}")
         return ok is not False
 

@@ -22,7 +22,7 @@ from kn_lambda.commands.dlq import scope_conditions
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import name_of, qualify_tenant
 from kn_lambda.terminal.function_labels import add_stage_column
-from kn_lambda.terminal.output import TABLE, Output, format_pairs, sanitize, summarize_names, table
+from kn_lambda.terminal.output import TABLE, Output, format_pairs, summarize_names, table
 from kn_lambda.views import conditions
 
 _LEVEL_ORDER: Final = {"failed": 0, "asks": 1}
@@ -103,8 +103,7 @@ def list_functions(args: Namespace, output: Output) -> None:
     output.result(functions, text, [name_of(entry) for entry in functions])
     for entry in environment_conditions:
         output.info(
-            f"{output.colorize('red' if entry['level'] == 'failed' else 'yellow', '!')} "
-            f"{sanitize(entry['line'])}"
+            f"{output.colorize('red' if entry['level'] == 'failed' else 'yellow', '!')} {entry['line']}"
         )
     if output.format == TABLE:
         _warn_about_end_of_life(functions, args, output)
@@ -309,9 +308,9 @@ def events(args: Namespace, output: Output) -> None:
             for entry in sorted([*function["events"], *failed], key=lambda entry: str(entry["handled_at"])):
                 if (entry["source"], entry["id"]) not in seen:
                     seen.add((entry["source"], entry["id"]))
-                    reason = f"  ({sanitize(entry['reason'])})" if entry["reason"] else ""
+                    reason = f"  ({entry['reason']})" if entry["reason"] else ""
                     status = texts.display_term(entry["status"])
-                    label = f"{texts.short_event_type(entry['type'])}  {sanitize(entry['id'])}"
+                    label = f"{texts.short_event_type(entry['type'])}  {entry['id']}"
                     text = f"{output.format_time(entry['handled_at']):<20}  {status:<16}{label}{reason}"
                     output.line(entry, text)
             if not args.follow:

@@ -21,7 +21,7 @@ from kn_lambda.project.function_names import folder_of, ids_of, require_tenant
 from kn_lambda.terminal.event_data import build_payload, read_data
 from kn_lambda.terminal.flags import parse_duration
 from kn_lambda.terminal.function_labels import label_functions
-from kn_lambda.terminal.output import Output, sanitize, sanitize_lines
+from kn_lambda.terminal.output import Output
 from kn_lambda.views.run_formatting import RUN_CHARACTERS
 
 _PLATFORM_TYPE_PREFIXES: Final = ("io.knative.lambda.", "network.notifi.lambda.")
@@ -65,26 +65,25 @@ def invoke(args: Namespace, output: Output) -> int:
         status = Exit.UNKNOWN if response.status == 404 else Exit.FAILED
         raise CommandError(message, status, hint)
     if error := reply.get("error"):
-        result = reply.get("result", {}).get("body")
-        output.result(
-            result if result is not None else reply, "" if result is None else _format_result(result)
-        )
+        if (result := reply.get("result", {}).get("body")) is None:
+            output.result(reply)
+        else:
+            output.response(result)
         raise CommandError(
             f"{name}: {error['code']}: {error['message']}",
             Exit.FAILED,
             # A returned error status is not recorded as a failed run.
             f"runs show {_short_run_id(name, cloud_event)}" if response.status >= 400 else f"logs {name}",
         )
-    result = reply["result"].get("body")
-    output.result(result, _format_result(result), [name])
+    output.response(reply["result"].get("body"), [name])
     return Exit.DONE
 
 
 def _print_accepted(response: Response, name: str, output: Output) -> None:
     reply = response.json()
-    output.result(reply, label_functions(sanitize(reply["message"])), [name])
+    output.result(reply, label_functions(reply["message"]), [name])
     if correlation := response.headers.get("x-correlation-id"):
-        output.info(f"  next: kn-lambda logs --correlation {sanitize(correlation)}")
+        output.info(f"  next: kn-lambda logs --correlation {correlation}")
 
 
 def _run_schedule(args: Namespace, output: Output) -> int:
@@ -143,7 +142,7 @@ def _start_job(args: Namespace, data: Any, output: Output) -> int:
     if "run_id" not in reply:
         raise CommandError(reply["message"], Exit.FAILED, f"deploy {folder_of(name)}")
     run = reply["run_id"][:RUN_CHARACTERS]
-    output.result(reply, label_functions(sanitize(reply["message"])), [reply["run_id"]])
+    output.result(reply, label_functions(reply["message"]), [reply["run_id"]])
     output.info(f"  next: kn-lambda runs logs {run} --follow")
     return Exit.DONE
 
@@ -154,10 +153,6 @@ def _short_run_id(name: str, cloud_event: Mapping[str, Any]) -> str:
     from automation.runs.record import run_id
 
     return run_id(FunctionId(*name.split("/")), cloud_event["source"], cloud_event["id"])[:RUN_CHARACTERS]
-
-
-def _format_result(result: Any) -> str:
-    return sanitize_lines(result) if isinstance(result, str) else json.dumps(result, ensure_ascii=False)
 
 
 def send(args: Namespace, output: Output) -> int:
@@ -193,14 +188,14 @@ def send(args: Namespace, output: Output) -> int:
     # A function's response event is passed through unchanged. A prebuilt image can return any content.
     is_from_function = "functionName" in reply or ("ce-type" in response.headers and "message" not in reply)
     text = json.dumps(reply) if is_from_function else label_functions(reply["message"])
-    output.result(reply, sanitize(text), [cloud_event["id"]])
+    output.result(reply, text, [cloud_event["id"]])
     if response.status >= 400:
         return Exit.FAILED
     if reply.get("status") == "acknowledged":
         name = subject if subject and not is_custom else "NAME"
         output.info(f"  to invoke a function: kn-lambda invoke {name}")
     elif reply.get("takers") and (correlation := response.headers.get("x-correlation-id")):
-        output.info(f"  next: kn-lambda logs --correlation {sanitize(correlation)}")
+        output.info(f"  next: kn-lambda logs --correlation {correlation}")
     return Exit.WAITS if reply.get("status") == "parked" else Exit.DONE
 
 
@@ -227,7 +222,7 @@ def _print_planned_event(reply: ReplyJson, event_id: str, output: Output) -> Non
     if reply.get("plan_id"):
         show_plan(reply, output)
     else:
-        output.result(reply, label_functions(sanitize(reply["message"])), [event_id])
+        output.result(reply, label_functions(reply["message"]), [event_id])
     if gates := reply.get("gates"):
         output.info(f"this change requires approval ({', '.join(gates)})")
     output.info(UNCHANGED_NOTE)

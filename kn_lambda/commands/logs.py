@@ -15,7 +15,7 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import ids_of, name_of, require_tenant
 from kn_lambda.terminal.flags import parse_duration
 from kn_lambda.terminal.function_labels import describe_target
-from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.output import Output
 from kn_lambda.views.run_formatting import UNCERTAIN_NOTE, format_log_line
 
 
@@ -49,10 +49,10 @@ def logs(args: Namespace, output: Output) -> None:
                     _print_line(line, f"{function}[pod {line['pod'][-5:]}]", output)
                     printed = True
             elif kind == "unread" or (kind == "state" and args.follow and not json.loads(data)["pods"]):
-                output.info(sanitize(json.loads(data)["message"]))
+                output.info(json.loads(data)["message"])
                 printed |= kind == "unread"
     if not printed and not args.follow:
-        with_text = f" containing {sanitize(args.grep)}" if args.grep else ""
+        with_text = f" containing {args.grep}" if args.grep else ""
         output.info(f"{name} has no log lines{with_text}; logs are retained for a few days")
 
 
@@ -99,10 +99,10 @@ def _print_search(service: Service, args: Namespace, since: int | None, output: 
     if not lines:
         wanted = f"event ID {args.event_id}" if args.event_id else f"correlation ID {args.correlation}"
         with_text = f" containing {args.grep}" if args.grep else ""
-        output.info(sanitize(f"no logs with {wanted}{with_text} in the last {args.since or 'hour'}"))
+        output.info(f"no logs with {wanted}{with_text} in the last {args.since or 'hour'}")
         output.info("  to search further back, use --since 12h")
     for note in dict.fromkeys(note for page in pages for note in page.get("notes", ())):
-        output.info(f"the search was incomplete: {sanitize(note)}")
+        output.info(f"the search was incomplete: {note}")
 
 
 def _contains(line: Mapping[str, Any], text: str) -> bool:

@@ -18,7 +18,7 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import name_of, require_tenant
 from kn_lambda.terminal.flags import LATEST_RELEASE
 from kn_lambda.terminal.function_labels import describe_target
-from kn_lambda.terminal.output import Output, sanitize, table
+from kn_lambda.terminal.output import Output, table
 from kn_lambda.terminal.prompts import confirm
 
 _SHORT_COMMIT_LENGTH: Final = 7
@@ -116,7 +116,7 @@ class _ReleaseRollback:
     def run(self) -> int:
         """Show the plan, ask once, and roll back. Return the exit status of the first failure."""
         args, output, release = self._args, self._output, self._release
-        output.info(sanitize(f"release {release['id']} {_format_commit(release)}".rstrip()))
+        output.info(f"release {release['id']} {_format_commit(release)}".rstrip())
         names = [name for name in self._changes if self._plan(name)]
         self._check_pending_plans(names)
         if args.plan or self._status:

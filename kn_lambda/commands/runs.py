@@ -20,7 +20,7 @@ from kn_lambda.project.function_names import current_function_name, listed_stage
 from kn_lambda.terminal.event_data import read_data
 from kn_lambda.terminal.flags import parse_duration
 from kn_lambda.terminal.function_labels import add_stage_column, label_functions
-from kn_lambda.terminal.output import Output, sanitize, table
+from kn_lambda.terminal.output import Output, table
 from kn_lambda.views.event_status import print_event, print_notes
 from kn_lambda.views.run_formatting import (
     ACTIVE_STATES,
@@ -70,8 +70,8 @@ def list_runs(args: Namespace, output: Output) -> None:
         output.info(f"  this list is incomplete; invocation records dropped in the last 24 hours: {dropped}")
         output.info("  records are dropped under overload, and above the storage limit `tenantLogsMib`")
     for note in first_page.get("notes", ()):
-        output.info(f"  this list is incomplete: {sanitize(note)}")
-    suffix = f" with correlation ID {sanitize(args.correlation)}" if args.correlation else ""
+        output.info(f"  this list is incomplete: {note}")
+    suffix = f" with correlation ID {args.correlation}" if args.correlation else ""
     if folder_function:
         output.info(f"  showing runs of {function}; for all functions: kn-lambda runs ls -A")
     if matching:
@@ -79,9 +79,7 @@ def list_runs(args: Namespace, output: Output) -> None:
     elif args.state:
         output.info(f"no runs found in state {texts.display_term(args.state)}{suffix} among the last {limit}")
     elif args.event:
-        output.info(
-            f"no run of this event is recorded; see: kn-lambda runs show {sanitize(quote(args.event))}"
-        )
+        output.info(f"no run of this event is recorded; see: kn-lambda runs show {quote(args.event)}")
     elif "text" in filters:
         output.info(f"no recorded invocation{suffix} contains this text")
         output.info(
@@ -195,7 +193,7 @@ def _fetch_trace(service: Service, run: RunJson, output: Output) -> TraceJson | 
     try:
         return service.find_as(TraceJson, build_path("runs", run["id"], "trace")) or None
     except CommandError as error:  # The run is still worth showing.
-        output.info(f"cannot show the trace: {sanitize(error.message)}")
+        output.info(f"cannot show the trace: {error.message}")
         return None
 
 
@@ -240,7 +238,7 @@ def cancel(args: Namespace, output: Output) -> None:
             dry_runs.preview_run_cancel(service, args.run, output)
             return
         reply = service.post(build_path("runs", args.run, "cancel"))
-    output.result(reply, label_functions(sanitize(reply["message"])), [reply["run_id"]])
+    output.result(reply, label_functions(reply["message"]), [reply["run_id"]])
 
 
 def callback(args: Namespace, output: Output) -> None:
@@ -261,7 +259,7 @@ def callback(args: Namespace, output: Output) -> None:
             dry_runs.preview_callback(service, args.run, step, output, fails=bool(args.fail))
             return
         reply = service.post(build_path("runs", args.run, "answer"), {"step": step, **body})
-    output.result(reply, label_functions(sanitize(reply["message"])), [reply["run_id"]])
+    output.result(reply, label_functions(reply["message"]), [reply["run_id"]])
     output.info(f"  next: kn-lambda runs show {args.run}")
 
 

@@ -11,7 +11,7 @@ from kn_lambda.api.transport import build_path
 from kn_lambda.deployments import dry_runs
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.function_labels import label_functions
-from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.output import Output
 from kn_lambda.terminal.prompts import confirm
 from kn_lambda.views.run_formatting import RUN_CHARACTERS, first_line
 
@@ -35,7 +35,7 @@ def retry(args: Namespace, output: Output) -> None:
         path = build_path("runs", args.run, "retry")
         reply = service.request("POST", path, b"", query=query, repeatable=False).json()
     run = reply["run_id"]
-    output.result(reply, label_functions(sanitize(reply["message"])), [run])
+    output.result(reply, label_functions(reply["message"]), [run])
     if reply["status"] == "failed":
         error = (reply["result"] or {}).get("error") or {}
         raise CommandError(
@@ -84,6 +84,4 @@ def _print_report(report: dict[str, Any], summary: str, output: Output) -> None:
         for problem in report[key]
     ]
     summary += f"; {len(report['skipped'])} skipped" if report["skipped"] else ""
-    output.result(
-        report, "\n".join([*(sanitize(first_line(line)) for line in lines), label_functions(summary)])
-    )
+    output.result(report, "\n".join([*map(first_line, lines), label_functions(summary)]))

@@ -15,7 +15,7 @@ from kn_lambda.deployments.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.flags import parse_duration
 from kn_lambda.terminal.function_labels import describe_scope
-from kn_lambda.terminal.output import Output, sanitize, table
+from kn_lambda.terminal.output import Output, table
 
 
 def create(args: Namespace, output: Output) -> None:
@@ -40,8 +40,8 @@ def create(args: Namespace, output: Output) -> None:
         print_dry_run(output, f"{_describe(token)} would be created", token=token)
         return
     output.info(f"created {_describe(token)}")
-    output.info(f"  it is shown only once; to revoke it: kn-lambda token revoke {sanitize(token['id'])}")
-    output.result(token, sanitize(token["token"]), [token["id"]])
+    output.info(f"  it is shown only once; to revoke it: kn-lambda token revoke {token['id']}")
+    output.result(token, token["token"], [token["id"]])
 
 
 def _parse_ttl(text: str) -> int:
@@ -110,7 +110,7 @@ def list_tokens(args: Namespace, output: Output) -> None:
         output.info("no tokens found; tokens in the stack key serviceApiTokens are not listed")
     for token in tokens:
         if problem := describe_creator_problem(token):
-            output.warn(sanitize(problem))
+            output.warn(problem)
 
 
 def describe_creator_problem(token: Mapping[str, Any]) -> str:
@@ -136,7 +136,7 @@ def revoke(args: Namespace, output: Output) -> None:
             raise CommandError(message, error.status, "token ls") from error
     descendants = token.get("revoked_with", ())
     names = ", ".join(f"{other['name']} ({other['id']})" for other in descendants)
-    others = sanitize(f", with the tokens that it created: {names}") if names else ""
+    others = f", with the tokens that it created: {names}" if names else ""
     if args.plan:
         print_dry_run(output, f"{_describe(token)} would be revoked{others}", token["id"], token=token)
     else:
@@ -145,7 +145,7 @@ def revoke(args: Namespace, output: Output) -> None:
     for other in token.get("not_revoked", ()):
         output.warn(
             f"{_describe(other)} stays valid, because an earlier release recorded only its creator's name; "
-            f"to revoke it: kn-lambda token revoke {sanitize(other['id'])}"
+            f"to revoke it: kn-lambda token revoke {other['id']}"
         )
 
 
@@ -153,4 +153,4 @@ def _describe(token: Mapping[str, Any]) -> str:
     scope = describe_scope(token["tenant"] or "")
     limit = "; temporary stages only" if token.get("temporary_only") else ""
     limit += f"; expires at {token['expires_at']}" if token.get("expires_at") else ""
-    return sanitize(f"the token {token['name']} for {scope} ({', '.join(token['rights'])}{limit})")
+    return f"the token {token['name']} for {scope} ({', '.join(token['rights'])}{limit})"

@@ -41,7 +41,7 @@ from kn_lambda.deployments.upgrade_outcomes import (
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import name_of, select_scope
 from kn_lambda.terminal.function_labels import add_stage_column
-from kn_lambda.terminal.output import Output, sanitize, table
+from kn_lambda.terminal.output import Output, table
 from kn_lambda.terminal.prompts import confirm
 from kn_lambda.views.run_formatting import describe_difference
 
@@ -161,7 +161,7 @@ class _FleetUpgrade:
         except CommandError as error:
             raise_if_fatal(error)
             self._error_status = self._error_status or error.status
-            self._output.error(error, sanitize(name))
+            self._output.error(error, name)
             for member in (member for member in self._members if member.name == name):
                 member.outcome = Outcome(State.FAILED, error.message)
 
@@ -244,7 +244,7 @@ class _FleetUpgrade:
         outcome = member.outcome
         if outcome.state is State.IN_PROGRESS and time.monotonic() < member.deadline:
             return False
-        self._output.info(sanitize(f"{member.name}: {outcome.state}: {_first_line(outcome.reason)}"))
+        self._output.info(f"{member.name}: {outcome.state}: {_first_line(outcome.reason)}")
         if outcome.state is State.UPGRADED:
             self._failures_in_a_row = 0
         elif (

@@ -17,7 +17,6 @@ def _control_plane_version() -> str:
     from kn_lambda.api.client import Service
     from kn_lambda.config.settings import resolve_settings
     from kn_lambda.errors import CommandError
-    from kn_lambda.terminal.output import sanitize
 
     try:
         settings = resolve_settings({}, os.environ, Path.cwd())
@@ -27,4 +26,4 @@ def _control_plane_version() -> str:
             version = service.version()
     except CommandError:
         return ""
-    return sanitize(f"control plane {version} at {settings.server}") if version else ""
+    return f"control plane {version} at {settings.server}" if version else ""

@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from kn_common.atomic_files import write_atomically
+from kn_common.terminal_text import to_one_line
 from kn_lambda import platform_code
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.terminal.output import sanitize
 
 LOCAL: Final = "local"
 """Built-in context for the platform on this machine."""
@@ -60,7 +60,7 @@ def find_nearest(folder: Path, state: Path) -> tuple[Path, Addresses] | None:
             "sent; delete the file, or select another platform with --server or --context",
             Exit.USAGE_ERROR,
             f"if you trust it: kn-lambda context set {LOCAL} --server "
-            f"{sanitize(shlex.quote(addresses.service))}",
+            f"{to_one_line(shlex.quote(addresses.service))}",
         )
     return platform
 

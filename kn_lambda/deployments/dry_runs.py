@@ -14,7 +14,7 @@ from kn_lambda.api.transport import build_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_names import name_of
 from kn_lambda.terminal.function_labels import label_functions
-from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.output import Output
 from kn_lambda.views.run_formatting import ACTIVE_STATES, RUN_CHARACTERS
 
 UNCHANGED_NOTE: Final = "  dry run: nothing was changed"
@@ -28,7 +28,7 @@ def print_dry_run(output: Output, message: str, name: str = "", **details: objec
     """Print what a command would do. `name` is the result for `-o name`."""
     output.result(
         {"status": "planned", "message": message, **details},
-        label_functions(sanitize(message)),
+        label_functions(message),
         filter(None, [name]),
     )
     output.info(UNCHANGED_NOTE)
@@ -127,7 +127,7 @@ def preview_plan_decision(service: Service, plan_id: str, output: Output, *, app
             "ask another user whose token has the `approve` permission",
         )
     for line in plan.get("summary") or ():
-        output.info(sanitize(line))
+        output.info(line)
     if approves and plan.get("outdated"):
         output.warn("the plan is outdated; approving it plans the change again")
     decision = "approved and applied" if approves else "rejected"

@@ -11,7 +11,7 @@ from kn_lambda.api.client import Service
 from kn_lambda.config.local_platforms import LOCAL, REVIEWER
 from kn_lambda.errors import Exit
 from kn_lambda.terminal.function_labels import label_functions
-from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.output import Output
 
 _LABELS: Final = {"rights": "permissions", "calls": "invocations", "back to": "rollback"}
 """Display labels for plan lines, where they differ from the `about` value in JSON output."""
@@ -33,7 +33,7 @@ def find_effect(plan: ReplyJson) -> Effect:
 
 def list_undone_upgrades(plan: ReplyJson) -> list[str]:
     """Return a plan's warnings about the upgrades that a promotion undoes."""
-    return [sanitize(line["text"]) for line in plan.get("summary", ()) if line["about"] == "upgrade"]
+    return [line["text"] for line in plan.get("summary", ()) if line["about"] == "upgrade"]
 
 
 def notes_of(reply: ReplyJson) -> list[str]:
@@ -41,7 +41,7 @@ def notes_of(reply: ReplyJson) -> list[str]:
     events = () if reply["status"] in ("planned", "parked") else reply.get("events", ())
     # A plan has the notes on the code, and its predicted reply has those on the settings.
     notes = dict.fromkeys((*(reply.get("reply") or reply).get("notes", ()), *reply.get("notes", ())))
-    return [sanitize(note) for note in (*notes, *events)]
+    return [*notes, *events]
 
 
 def print_reply(reply: ReplyJson, output: Output, names: list[str], service: Service | None = None) -> Exit:
@@ -65,7 +65,7 @@ def print_reply(reply: ReplyJson, output: Output, names: list[str], service: Ser
             f"  next, as a different user: kn-lambda approve {reply['plan_id']}{other_user_flag(service)}"
         )
         return Exit.WAITS
-    output.result(reply, label_functions(sanitize(reply["message"])), names)
+    output.result(reply, label_functions(reply["message"]), names)
     return Exit.DONE
 
 
@@ -84,17 +84,17 @@ def show_plan(plan: ReplyJson, output: Output) -> None:
 def _format_plan(plan: ReplyJson, output: Output) -> Iterator[str]:
     summary = plan.get("summary")
     if summary is None:  # The event changes no function.
-        yield label_functions(sanitize(plan["message"]))
+        yield label_functions(plan["message"])
         return
     if not summary:
-        yield f"nothing would change: {sanitize((plan.get('reply') or plan)['message'])}"
+        yield f"nothing would change: {(plan.get('reply') or plan)['message']}"
     labels = [_LABELS.get(line["about"], line["about"]) for line in summary]
     margin = max(map(len, labels), default=0) + 2
     width = max(shutil.get_terminal_size().columns - margin, _MIN_WIDTH)
     previous_label = ""
     for label, line in zip(labels, summary, strict=True):
         title, previous_label = label if label != previous_label else "", label
-        text = label_functions(sanitize(line["text"]))
+        text = label_functions(line["text"])
         # Lines in files and pipes are not wrapped, so that they can be searched.
         parts = textwrap.wrap(text, width, break_on_hyphens=False) if output.out.isatty() else [text]
         for part in parts:

@@ -8,10 +8,11 @@ from typing import Final
 
 from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
+from kn_common.terminal_text import to_one_line
 from kn_lambda.api.client import Service
 from kn_lambda.api.transport import RECORD_ONLY
 from kn_lambda.deployments import rollout
-from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.output import Output
 
 _POLL_SECONDS: Final = 0.5
 _SECONDS_PER_FUNCTION: Final = 0.1
@@ -74,7 +75,7 @@ def _format_lines(states: Mapping[str, str], waiting: list[str]) -> list[str]:
     names = list(states) if len(states) < rows else waiting[: max(rows - 1, 1)]
     labels = {name: name.partition("/")[2] for name in names}
     width = max(map(len, labels.values()), default=0)
-    return [sanitize(f"{label:<{width}}  {states[name]}")[: columns - 1] for name, label in labels.items()]
+    return [to_one_line(f"{label:<{width}}  {states[name]}")[: columns - 1] for name, label in labels.items()]
 
 
 def _redraw(lines: list[str], shown: int, output: Output) -> int:

@@ -12,7 +12,7 @@ from kn_lambda.api.responses import Response
 from kn_lambda.api.transport import RECORD_ONLY, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.terminal.flags import parse_duration
-from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.output import Output
 from kn_lambda.views import conditions
 from kn_lambda.views.run_formatting import format_examples
 
@@ -93,8 +93,7 @@ def wait(
         if (condition.cause or condition.reason is Reason.TRYING) and condition.line != last_line:
             last_line = condition.line
             output.info(
-                f"  {sanitize(last_line)}"
-                + (f"; {condition.note.lower().removesuffix('.')}" if condition.note else "")
+                f"  {last_line}" + (f"; {condition.note.lower().removesuffix('.')}" if condition.note else "")
             )
             if condition.reason is Reason.STARTING:
                 conditions.print_next_commands(conditions.remedy_commands([condition.as_json()]), output)
@@ -105,10 +104,10 @@ def wait(
 def _print_verdict(
     service: Service, name: str, replay_test_id: str, verdict: VerdictJson, output: Output
 ) -> None:
-    output.info(sanitize(verdict["text"]))
+    output.info(verdict["text"])
     details = service.get_as(ReplayTestJson, function_path(name, "trial"))
     for line in format_examples(details["calls"] if details["id"] == replay_test_id else ()):
-        output.info(sanitize(line))
+        output.info(line)
 
 
 @contextlib.contextmanager
@@ -167,9 +166,9 @@ def report(name: str, function: FunctionJson, output: Output, seconds: float, sa
                 else ""
             )
         if pending := [condition for condition in current if condition["reason"] in ADDRESS_REASONS]:
-            output.info(f"  {sanitize(pending[0]['line'])}")
+            output.info(f"  {pending[0]['line']}")
             conditions.print_next_commands(conditions.remedy_commands(pending), output)
         else:
-            output.info(f"  next{origin_note}: curl -i{token} {sanitize(url)}/")
+            output.info(f"  next{origin_note}: curl -i{token} {url}/")
     else:
         conditions.print_next_commands(commands or [f"invoke {name} {sample}"], output)

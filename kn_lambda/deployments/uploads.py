@@ -23,7 +23,7 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project import durable_functions, git
 from kn_lambda.project.monorepo_files import describe_omitted_imports, find_dependencies, merge_contents
 from kn_lambda.project.project_files import Contents, collect_contents, pack, resolve_files
-from kn_lambda.terminal.output import Output, sanitize, summarize_names
+from kn_lambda.terminal.output import Output, summarize_names
 from kn_lambda.terminal.prompts import can_prompt, confirm
 
 _SOURCE_SUFFIXES: Final = (
@@ -168,7 +168,7 @@ def describe_overwrite(function: FunctionJson | None, args: Namespace, name: str
         return ""
     return (
         f"revision {running['revision']} of {name} has a commit that is not in this folder: "
-        f"{sanitize(commit['subject'])} ({commit['id'][:7]}, {sanitize(commit['author'])})\n"
+        f"{commit['subject']} ({commit['id'][:7]}, {commit['author']})\n"
         f"  to roll back to it: kn-lambda rollback {name} {running['revision']}"
     )
 

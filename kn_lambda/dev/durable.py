@@ -30,7 +30,7 @@ from automation.functions.texts import SHORT_RUN_ID_LENGTH
 from automation.runs import record, run_texts
 from components.manifests.function_defaults import MAX_TIMEOUT_SECONDS
 from kn_lambda.dev.client import INVOKE_PREFIX, TENANT, Reply, Target, is_refused
-from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.output import Output
 
 REGION: Final = "us-west-2"
 """The platform's default."""
@@ -206,7 +206,7 @@ class LocalRuns:
             if step["type"] == "callback":
                 arguments = shlex.join((execution.id[:SHORT_RUN_ID_LENGTH], step["name"] or step["id"]))
                 self._output.info(
-                    sanitize(f"  next: kn-lambda runs callback {arguments} DATA --server {self._server_url}")
+                    f"  next: kn-lambda runs callback {arguments} DATA --server {self._server_url}"
                 )
 
     def on_ended(self, execution: Execution) -> None:
@@ -232,9 +232,7 @@ class LocalRuns:
         }
 
     def _report(self, execution: Execution, text: str) -> None:
-        self._output.info(
-            sanitize(f"run {execution.id[:SHORT_RUN_ID_LENGTH]} of {_name_of(execution)} {text}")
-        )
+        self._output.info(f"run {execution.id[:SHORT_RUN_ID_LENGTH]} of {_name_of(execution)} {text}")
 
 
 def _name_of(execution: Execution) -> str:

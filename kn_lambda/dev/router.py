@@ -26,7 +26,7 @@ from automation.invocations.subscribers import Subscribers, Subscription
 from components.manifests.function_defaults import RETRY_SECONDS
 from kn_lambda.dev.client import TENANT, Reply, Target, is_refused
 from kn_lambda.dev.durable import LocalRuns
-from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.output import Output
 
 _INHERITED_ATTRIBUTES: Final = (
     *CHAIN_ATTRIBUTES,
@@ -73,9 +73,7 @@ class Router:
         aliases = self._source_aliases.get(attributes["source"], ())
         functions = self._subscribers.matching(AliasedEvent(attributes, aliases))
         names = [function.parser_id for function in functions]
-        self._output.info(
-            sanitize(f"{event['type']} from {sender} triggers {', '.join(names) or 'no function'}")
-        )
+        self._output.info(f"{event['type']} from {sender} triggers {', '.join(names) or 'no function'}")
         texts = {name: str(value) for name, value in attributes.items()}
         stopped = find_looping(texts, functions, self._subscribers.subscriptions)
         if stopped:

@@ -35,7 +35,7 @@ from kn_lambda.project.durable_functions import is_durable
 from kn_lambda.project.function_checks import find_warnings, validate_locally
 from kn_lambda.project.monorepo_files import find_dependencies
 from kn_lambda.project.project_files import collect_contents, list_files
-from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.output import Output
 
 _DEBUG_TIMEOUT_SECONDS: Final = 86_400
 _INTERNAL_HOST: Final = "[::1]"
@@ -155,7 +155,7 @@ class FunctionRunner:
 
     def _describe_change(self, paths: list[str]) -> str:
         others = f" and {len(paths) - 1} more" if paths[1:] else ""
-        return f"{sanitize(os.path.relpath(paths[0], self.root))}{others} changed"
+        return f"{os.path.relpath(paths[0], self.root)}{others} changed"
 
     def _suggest_commands(self) -> None:
         """Print how to start what no request to the function's port can start."""

@@ -42,7 +42,7 @@ from kn_lambda.project.function_yaml import read_manifest
 from kn_lambda.pulumi.connection import Connection
 from kn_lambda.pulumi.secret_variables import secret_values, store_values
 from kn_lambda.terminal.flags import default_flags
-from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.output import Output
 
 _EVENT_TYPE: Final = "function.deploy"
 """This event type replaces all settings, so it also reverts those that were changed with flags."""
@@ -182,7 +182,7 @@ class Deployment:
             output.warn(warning)
         show_plan(plan, output)
         for note in plan["reply"].get("notes", ()):
-            output.info(sanitize(note))
+            output.info(note)
         if gates := plan.get("gates"):
             output.info(f"this change requires approval ({', '.join(gates)})")
 
@@ -197,7 +197,7 @@ class Deployment:
         reply = send_change(connection, _EVENT_TYPE, self._data, flags, name)
         _reject_pending(connection, name, reply)
         output = self._output(progress.report)
-        output.info(sanitize(reply["message"]))
+        output.info(reply["message"])
         return self._wait_until_canceled(
             lambda: wait_for_deployment(connection, name, reply, deadline, output, self._excluded)
         )

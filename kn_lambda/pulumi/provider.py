@@ -26,6 +26,7 @@ from engine.reporting.masking import masking
 from engine.state import urns
 from engine.values.model import UNKNOWN, contains_unknown, unwrap
 from kn_common.kubernetes_client import progress
+from kn_common.terminal_text import escape_controls
 from kn_lambda.api.function_secrets import function_secret_name
 from kn_lambda.api.targets import check_new_target
 from kn_lambda.errors import CommandError, Exit
@@ -52,7 +53,7 @@ from kn_lambda.pulumi.inputs import (
 )
 from kn_lambda.pulumi.resources import FUNCTION_TYPE
 from kn_lambda.pulumi.secret_variables import has_values, prune_values, secret_values
-from kn_lambda.terminal.output import Output, sanitize_lines
+from kn_lambda.terminal.output import Output
 
 
 class FunctionProvider:
@@ -456,4 +457,4 @@ def _full_name(inputs: Properties) -> str:
 
 
 def _describe(error: CommandError) -> str:
-    return sanitize_lines(error.message + (f"\n  {error.remedy}" if error.hint else ""))
+    return escape_controls(error.message + (f"\n  {error.remedy}" if error.hint else ""))

@@ -1,18 +1,19 @@
 """Prints results to standard output and messages to standard error.
 
-Control characters in text from users and functions are escaped.
+All text may come from tenants, so control characters are escaped here, and by no caller.
 """
 
 import json
 import os
+import re
 import shutil
 import sys
-import unicodedata
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Final, TextIO
 
+from kn_common.terminal_text import escape_controls, escape_json, to_one_line
 from kn_lambda.errors import CommandError
 from kn_lambda.redaction import redact
 from kn_lambda.terminal.function_labels import label_functions
@@ -29,13 +30,9 @@ NAME: Final = "name"
 _COLOURS: Final = {"red": 31, "green": 32, "yellow": 33, "bold": 1, "dim": 2}
 _STATUS_LABELS: Final = {True: ("green", "ok  "), False: ("red", "fail"), None: ("yellow", "note")}
 
-_CONTROLS: Final = {"Cc", "Cs", "Zl", "Zp"}
-"""Unicode categories of control characters, lone surrogates and line separators.
-
-Other invisible characters are kept, because emoji and many scripts use them as joiners.
-"""
-_BIDI_CONTROLS: Final = {"LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI"}
-"""Bidirectional classes of the characters that change the text direction."""
+_COLOUR_KEY: Final = f";{int.from_bytes(os.urandom(8))}"
+"""Marks this process's colours until they are written, so that no other text can have any."""
+_OWN_COLOUR: Final = re.compile(rf"\\x1b(\[\d+){_COLOUR_KEY}m")
 _MIN_COLUMN_WIDTH: Final = 30
 """Minimum width of the last column. If there is less space, it is printed below its row."""
 _MAX_LISTED_NAMES: Final = 6
@@ -55,17 +52,27 @@ class Output:
     def result(self, data: Any, text: str = "", names: Iterable[str] = ()) -> None:
         """Print a command's result as JSON, YAML, names, or text."""
         if self.format == JSON:
-            self.out.write(json.dumps(data, indent=2, ensure_ascii=False) + "\n")
+            _write(self.out, escape_json(json.dumps(data, indent=2, ensure_ascii=False)) + "\n")
         elif self.format == YAML:
             import yaml
 
             plain = json.loads(json.dumps(data))  # YAML cannot represent dict subclasses.
-            yaml.safe_dump(plain, self.out, sort_keys=False, allow_unicode=True)
+            document = yaml.safe_dump(plain, sort_keys=False, allow_unicode=True)
+            is_safe = escape_controls(document) == document
+            _write(self.out, document if is_safe else yaml.safe_dump(plain, sort_keys=False))
         elif self.format == NAME:
-            self.out.writelines(f"{sanitize(name)}\n" for name in names)
+            _write(self.out, "".join(f"{to_one_line(name)}\n" for name in names))
         elif text:
-            self.out.write(text.rstrip("\n") + "\n")
-        self.out.flush()
+            _write(self.out, text.rstrip("\n") + "\n")
+
+    def response(self, body: Any, names: Iterable[str] = ()) -> None:
+        """Print a function's response as the result. In a pipe or a file, its text is exact."""
+        text = body if isinstance(body, str) else escape_json(json.dumps(body, ensure_ascii=False))
+        if self.format != TABLE or self.out.isatty() or not text:
+            self.result(body, text, names)
+        else:
+            self.out.write(text.removesuffix("\n") + "\n")
+            self.out.flush()
 
     def as_messages(self) -> "Output":
         """Return an output that prints results as messages, for a part of a command with its own result."""
@@ -74,18 +81,22 @@ class Output:
     def line(self, data: Any, text: str) -> None:
         """Print one item of a streamed result, as a line of text or JSON."""
         plain = self.format in (TABLE, NAME)
-        self.out.write((text if plain else json.dumps(data, ensure_ascii=False)) + "\n")
-        self.out.flush()
+        _write(self.out, (text if plain else escape_json(json.dumps(data, ensure_ascii=False))) + "\n")
 
     def info(self, text: str) -> None:
         """Print a message for the user."""
         if not self.quiet:
-            self.err.write(redact(make_copyable(label_functions(text))) + "\n")
-            self.err.flush()
+            _write(self.err, redact(make_copyable(label_functions(text))) + "\n")
+
+    def prompt(self, text: str) -> None:
+        """Print a question without ending its line, even with --quiet."""
+        _write(self.err, text)
 
     def colorize(self, colour: str, text: str, stream: TextIO | None = None) -> str:
         """Colour the text if the stream supports colours."""
-        return f"\x1b[{_COLOURS[colour]}m{text}\x1b[0m" if text and self.supports_color(stream) else text
+        if not (text and self.supports_color(stream)):
+            return text
+        return f"\x1b[{_COLOURS[colour]}{_COLOUR_KEY}m{text}\x1b[0{_COLOUR_KEY}m"
 
     def format_status(self, ok: bool | None) -> str:
         """Format the result of a check for standard output. None is a note, which is not a failure."""
@@ -106,20 +117,18 @@ class Output:
     def error(self, error: CommandError, about: str = "") -> None:
         """Print an error and its remedy, even with --quiet."""
         stderr = Output(colour=self.colour)
-        stderr.info(
-            f"{stderr.colorize('red', 'error')}: {about and f'{about}: '}{sanitize_lines(error.message)}"
-        )
+        stderr.info(f"{stderr.colorize('red', 'error')}: {about and f'{about}: '}{error.message.rstrip()}")
         if error.hint:
             stderr.info(f"  {error.remedy}")
 
     def warn(self, text: str) -> None:
         """Print a warning, even with --quiet. It does not change the exit status."""
         stderr = Output(colour=self.colour, err=self.err)
-        stderr.info(f"{stderr.colorize('yellow', 'warning')}: {sanitize_lines(text)}")
+        stderr.info(f"{stderr.colorize('yellow', 'warning')}: {text.rstrip()}")
 
     def format_log_message(self, message: "Message") -> str:
         """Format a function's log message, followed by its stack trace if it has one."""
-        text = sanitize_lines(message.full_text)
+        text = message.full_text.removesuffix("\n")
         level = self.colorize("red" if message.is_error else "dim", message.level)
         return f"{level}: {text}" if level else text
 
@@ -151,25 +160,10 @@ class _MessageOutput(Output):
         self.info(text)
 
 
-def sanitize(text: object) -> str:
-    """Escape control and bidirectional characters, for display on one line."""
-    return "".join(
-        character.encode("unicode_escape").decode() if _is_control(character) else character
-        for character in str(text)
-    )
-
-
-def sanitize_lines(text: object) -> str:
-    """Escape control and bidirectional characters in each line of a multi-line string."""
-    return "\n".join(map(sanitize, str(text).splitlines()))
-
-
-def _is_control(character: str) -> bool:
-    if character.isprintable() or character == "\t":
-        return False
-    return (
-        unicodedata.category(character) in _CONTROLS or unicodedata.bidirectional(character) in _BIDI_CONTROLS
-    )
+def _write(stream: TextIO, text: str) -> None:
+    """Write text with all control characters escaped, except in the colours of `Output.colorize`."""
+    stream.write(_OWN_COLOUR.sub("\x1b\\1m", escape_controls(text)))
+    stream.flush()
 
 
 def table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
@@ -178,7 +172,10 @@ def table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
     Empty cells and None become dashes. The last column wraps on a terminal. Lines in files and pipes are not
     wrapped.
     """
-    lines = [list(header), *([sanitize("-" if cell in (None, "") else cell) for cell in row] for row in rows)]
+    lines = [
+        list(header),
+        *([to_one_line("-" if cell in (None, "") else cell) for cell in row] for row in rows),
+    ]
     if not lines[1:]:
         return ""
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
@@ -206,7 +203,7 @@ def format_pairs(values: Mapping[str, object]) -> str:
     width = max(map(len, present), default=0)
     indented = "\n" + " " * (width + 2)
     return "\n".join(
-        name.ljust(width) + "  " + sanitize_lines(value).replace("\n", indented)
+        name.ljust(width) + "  " + str(value).removesuffix("\n").replace("\n", indented)
         for name, value in present.items()
     )
 

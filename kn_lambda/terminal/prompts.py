@@ -64,7 +64,6 @@ def confirm(question: str, args: Namespace, output: Output) -> None:
         raise CommandError(
             f"{question}: cannot ask for confirmation without a terminal; use --yes", Exit.USAGE_ERROR
         )
-    output.err.write(f"{label_functions(question)}? [y/N] ")
-    output.err.flush()
+    output.prompt(f"{label_functions(question)}? [y/N] ")
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):
         raise CommandError("nothing was changed", Exit.USAGE_ERROR)

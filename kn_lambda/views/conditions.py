@@ -5,9 +5,10 @@ from collections.abc import Iterable
 from typing import Final
 
 from automation.api_types.status import ConditionJson, EnvironmentStatusJson
+from kn_common.terminal_text import to_one_line
 from kn_lambda.api.client import Service
 from kn_lambda.project.function_names import folder_of
-from kn_lambda.terminal.output import Output, sanitize
+from kn_lambda.terminal.output import Output
 
 _UNKNOWN_FOLDER: Final = re.compile(r"FOLDER(?= --name (\S+))")
 """A placeholder in remedies, because the control plane cannot know where the code is."""
@@ -22,7 +23,7 @@ def remedy_commands(conditions: Iterable[ConditionJson]) -> list[str]:
     """Return the commands that the conditions suggest, most likely first."""
     suggested = (remedy["command"] for condition in conditions for remedy in condition["remedies"])
     return [
-        _UNKNOWN_FOLDER.sub(lambda match: folder_of(match[1]), command)
+        to_one_line(_UNKNOWN_FOLDER.sub(lambda match: folder_of(match[1]), command))
         for command in dict.fromkeys(suggested)
         if command
     ]
@@ -31,7 +32,7 @@ def remedy_commands(conditions: Iterable[ConditionJson]) -> list[str]:
 def print_next_commands(suggestions: Iterable[str], output: Output) -> None:
     """Print suggested next commands."""
     for command in suggestions:
-        output.info(f"  next: kn-lambda {sanitize(command)}")
+        output.info(f"  next: kn-lambda {command}")
 
 
 def needing_attention(conditions: Iterable[ConditionJson]) -> list[ConditionJson]:

@@ -6,7 +6,7 @@ from automation.functions import texts
 from components import stages
 from kn_lambda.project.function_names import name_of
 from kn_lambda.terminal.function_labels import add_stage_column
-from kn_lambda.terminal.output import Output, sanitize, table
+from kn_lambda.terminal.output import Output, table
 from kn_lambda.views.run_formatting import RUN_CHARACTERS, first_line, format_lines
 
 _TITLES = ("FUNCTION", "STATE", "ATTEMPTS", "UPDATED", "RUN", "DEAD LETTER", "LOCATION", "MESSAGE")
@@ -16,11 +16,11 @@ def print_event(event: EventStatusJson, output: Output) -> None:
     """Print a row for each function, then its other dead letters, and then each function's log lines."""
     deliveries = event["functions"]
     rows = [_build_row(delivery, output) for delivery in deliveries]
-    lines = [table(*add_stage_column(_TITLES, rows))] if rows else [sanitize(event["message"])]
+    lines = [table(*add_stage_column(_TITLES, rows))] if rows else [event["message"]]
     for letter in event["dead_letters"]:
         if not display.run_of(letter):
             cause = display.describe_cause(letter).lower()
-            lines.append(sanitize(f"dead letter {letter['id'][:12]} ({display.kind_of(letter)}): {cause}"))
+            lines.append(f"dead letter {letter['id'][:12]} ({display.kind_of(letter)}): {cause}")
     for delivery in deliveries:
         if delivery["lines"]:
             lines += [
@@ -30,7 +30,7 @@ def print_event(event: EventStatusJson, output: Output) -> None:
             ]
     output.result(event, "\n".join(lines), [run for each in deliveries if (run := each["run_id"])])
     if deliveries:
-        output.info(sanitize(event["message"]))
+        output.info(event["message"])
     print_notes(event, output)
     if failed := [run for each in deliveries if each["state"] != "succeeded" and (run := each["run_id"])]:
         output.info(f"  next: kn-lambda runs show {failed[-1][:RUN_CHARACTERS]}")
@@ -39,7 +39,7 @@ def print_event(event: EventStatusJson, output: Output) -> None:
 def print_notes(event: EventStatusJson, output: Output) -> None:
     """Print what was not searched."""
     for note in event["notes"]:
-        output.info(f"  {sanitize(note).replace('`since`', '--since')}")
+        output.info(f"  {note.replace('`since`', '--since')}")
 
 
 def _build_row(delivery: DeliveryJson, output: Output) -> tuple[object, ...]:

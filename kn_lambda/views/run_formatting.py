@@ -13,8 +13,9 @@ from automation.functions import texts, time_texts
 from automation.logs.lines import parse_printed
 from automation.runs import run_texts, start_texts
 from components import stages
+from kn_common.terminal_text import to_one_line
 from kn_lambda.project.function_names import name_of
-from kn_lambda.terminal.output import Output, sanitize, sanitize_lines, table, truncate_to_seconds
+from kn_lambda.terminal.output import Output, table, truncate_to_seconds
 
 RUN_CHARACTERS: Final = texts.SHORT_RUN_ID_LENGTH
 ACTIVE_STATES: Final = ("waiting", "running")
@@ -113,10 +114,10 @@ def format_run(run: RunDetailsJson, output: Output, trace: TraceJson | None = No
     """Yield the lines that describe a run, most important first."""
     error = run["error"]
     if error["message"]:
-        yield output.colorize("red", sanitize(first_line(error["message"])), output.out)
+        yield output.colorize("red", first_line(error["message"]), output.out)
     for frame in reversed(error["frames"]):
-        function_note = f" in {sanitize(frame['function'])}" if frame["function"] else ""
-        yield f"  {sanitize(frame['file'])}, line {frame['line']}{function_note}"
+        function_note = f" in {frame['function']}" if frame["function"] else ""
+        yield f"  {frame['file']}, line {frame['line']}{function_note}"
     yield _summarize_run(run, output)
     for label, other in (("retry of", run.get("retry_of")), ("retried as", run.get("retried_as"))):
         if other:
@@ -124,28 +125,28 @@ def format_run(run: RunDetailsJson, output: Output, trace: TraceJson | None = No
     if run["kind"] == "call":
         yield f"cold start: {start_texts.describe_start(run)}"
     if slow_imports := start_texts.describe_imports(run.get("startup")):
-        yield f"  {sanitize(slow_imports)}"
+        yield f"  {slow_imports}"
     for wait in run.get("waits_for") or ():
         until = f", ends {_time_phrase(wait['until'], output)}" if wait["until"] else ""
         yield (
-            f"waiting for {sanitize(run_texts.describe_wait(wait))}; started "
+            f"waiting for {to_one_line(run_texts.describe_wait(wait))}; started "
             f"{_time_phrase(wait['began_at'], output)}{until}"
         )
         if texts.is_blocked(wait):
             yield f"  {texts.BLOCKED_RUN_ADVICE}"
         if wait["question"]:
-            yield f"  question: {sanitize(wait['question'])}"
+            yield f"  question: {to_one_line(wait['question'])}"
     if obstacle := run.get("obstacle"):
-        yield sanitize(obstacle)
+        yield obstacle
     if progress := run.get("progress"):
-        yield f"progress: {sanitize(run_texts.format_progress(progress))}"
+        yield f"progress: {run_texts.format_progress(progress)}"
     event = run["event"]
-    yield f"event {sanitize(event['type'])} {sanitize(event['id'])} from {sanitize(event['source'])}"
+    yield f"event {event['type']} {event['id']} from {event['source']}"
     if subject := run_texts.subject_of(run):  # A web request's subject is its method and path.
-        yield f"subject {sanitize(subject)}"
+        yield f"subject {subject}"
     for name in ("data", "result"):
         if run.get(name) is not None:
-            yield f"{name} {sanitize(json.dumps(run[name], ensure_ascii=False))}"
+            yield f"{name} {json.dumps(run[name], ensure_ascii=False)}"
     if run.get("data_withheld"):
         yield "viewing the data and the result requires the `data` permission"
     if run.get("steps"):
@@ -161,11 +162,11 @@ def format_run(run: RunDetailsJson, output: Output, trace: TraceJson | None = No
 def format_lines(lines: Sequence[LogLineJson], output: Output) -> Iterator[str]:
     """Yield the log lines of an invocation."""
     for line in lines:
-        level = f"{sanitize(line['level'])}: " if line["level"] else ""
+        level = f"{line['level']}: " if line["level"] else ""
         timestamp = output.colorize("dim", line["time"][11:23], output.out)
-        yield f"{timestamp}  {_mark_uncertain(line)}{level}{sanitize_lines(line['text'])}"
+        yield f"{timestamp}  {_mark_uncertain(line)}{level}{line['text']}"
         if stack := line.get("stack"):
-            yield sanitize_lines(stack)
+            yield stack
     if any(line.get("uncertain") for line in lines):
         yield UNCERTAIN_NOTE
 

@@ -1,15 +1,20 @@
 """Tests what all commands share: lookup, help, flags, names, payloads and output."""
 
+import io
+import json
 import re
 import subprocess
 import sys
 from importlib import import_module
 
+import yaml
+
+from kn_common.terminal_text import escape_controls
 from kn_lambda.command_list import ALIASES, COMMANDS
 from kn_lambda.errors import Exit
 from kn_lambda.project.function_names import fill_default_name, name_from_folder
 from kn_lambda.terminal.flags import EXAMPLES, FLAGS, build_parser
-from kn_lambda.terminal.output import format_pairs, sanitize, sanitize_lines, table
+from kn_lambda.terminal.output import Output, format_pairs, table
 from service import VERSION
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import (
@@ -203,7 +208,7 @@ def test_server_version_is_shown_only_on_terminal(typed, answers, more, cli, ser
     ("\x1b[2J", r"\x1b[2J"),
     ("\x9b2J\r\x07\x7f", r"\x9b2J\r\x07\x7f"),
     ("ok\N{RIGHT-TO-LEFT OVERRIDE}ko", r"ok\u202eko"),
-    ("a\nb\N{LINE SEPARATOR}c", r"a\nb\u2028c"),
+    ("a\nb\N{LINE SEPARATOR}c", "a\nb\\u2028c"),
     ("\ud800", r"\ud800"),
     emoji=("👩‍👩‍👧 🏴󠁧󠁢󠁳󠁣󠁴󠁿 🫨", None),
     persian=("می‌خواهم", None),
@@ -212,11 +217,34 @@ def test_server_version_is_shown_only_on_terminal(typed, answers, more, cli, ser
     tab=("a\tb", None),
 )
 def test_escapes_only_control_characters(text, escaped):
-    assert sanitize(text) == (escaped or text)
+    output = Output(out=(stream := io.StringIO()), err=stream)
+    output.info(text), output.warn(text), output.result(None, text), output.line(None, text)
+    assert (
+        stream.getvalue()
+        == f"{escaped or text}\nwarning: {escaped or text}\n{escaped or text}\n{escaped or text}\n"
+    )
+
+    for name, load in (("json", json.loads), ("yaml", yaml.safe_load)):
+        Output(name, out=(stream := io.StringIO())).result([text])
+        assert load(stream.getvalue()) == [text]
+        assert escape_controls(stream.getvalue()) == stream.getvalue()
+
+
+def test_only_its_own_colours_reach_the_terminal():
+    output = Output(colour="always", err=(stream := io.StringIO()))
+    output.info(output.colorize("red", "\x1b[0m\x1b[8m"))
+    assert stream.getvalue() == "\x1b[31m\\x1b[0m\\x1b[8m\x1b[0m\n"
+
+
+@cases((False, "a\r\n\x1b[2J\n\n"), (True, "a\n\\x1b[2J\n"))
+def test_response_is_exact_outside_a_terminal(is_terminal, printed):
+    stream = io.StringIO()
+    stream.isatty = lambda: is_terminal
+    Output(out=stream).response("a\r\n\x1b[2J\n\n")
+    assert stream.getvalue() == printed
 
 
 def test_multiline_values_stay_aligned():
-    assert sanitize_lines("# hello\n./a.go:12:8: error\x1b[0m") == "# hello\n./a.go:12:8: error\\x1b[0m"
     assert (
         format_pairs({"name": "a", "why": "one\nname  b", "url": ""}) == "name  a\nwhy   one\n      name  b"
     )
