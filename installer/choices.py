@@ -47,7 +47,7 @@ def choose_configuration(stack: str, configured: Mapping[str, str], cluster: Clu
         *_choose_locations(configured, cluster),
         *stores,
         *_choose_storage_class(cluster, has_stores=bool(stores or configured.get("stores") == CLUSTER)),
-        Choice("rabbitmqImage", NEW_RABBITMQ_IMAGE, "the newest tested release"),
+        Choice("rabbitmqImage", NEW_RABBITMQ_IMAGE, "the recommended release"),
     ]
     # The file of a new project already has some of the values.
     return [choice for choice in choices if configured.get(choice.key, "") in ("", choice.value)]

@@ -1,8 +1,6 @@
 """Starts the in-cluster storage with synchronous writes, and reports the free space on its volume.
 
-versitygw never flushes a file, so a node's crash would leave confirmed objects empty. The folders therefore
-get the attribute `S`, which new files inherit, and which makes the kernel flush each change. The root gets it
-last, and so marks a finished conversion. A file system that does not pass it on is flushed periodically.
+Without `--fsync`, versitygw never flushes a file, so a node's crash would leave confirmed objects empty.
 
 S3 has no request for free space, and the kubelet measures only some kinds of volumes. The container therefore
 writes the figures to a file, which the control plane reads as an object.
@@ -26,14 +24,12 @@ BYTES_PER_INODE: Final = 16_384
 _SCRIPT: Final = f"""\
 root=$1 gib=$2 report={REPORT_BUCKET}/{REPORT_KEY} && shift 2
 mkdir -p "$root" && cd "$root" && mkdir -p "$@" || exit
-lsattr -d . | grep -q S || {{ chattr +S "$1" && find . -depth -type d -exec chattr +S {{}} +; }}
 while true; do
   mkdir -p {REPORT_BUCKET} && stat -f -c "$gib %S %b %a %c %d" . >$report.new && [ -s $report.new ] &&
     mv $report.new $report || rm -f $report
-  lsattr $report 2>/dev/null | grep -q S || sync -f .
   sleep {REPORT_SECONDS}
 done &
-exec versitygw --quiet --keep-alive posix "$root"
+exec versitygw --quiet --keep-alive posix --fsync "$root"
 """
 
 

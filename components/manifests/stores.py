@@ -37,7 +37,7 @@ FORWARDER: Final = "registry-forwarder"
 
 IMAGES: Final[Mapping[str, str]] = {
     REGISTRY: "public.ecr.aws/docker/library/registry:3",
-    STORAGE: "ghcr.io/versity/versitygw:v1.8.0",  # earlier versions let two writers create the same object
+    STORAGE: "ghcr.io/versity/versitygw:v1.12.0",  # before 1.11, a deletion could undo a concurrent write
     FORWARDER: "docker.io/alpine/socat:1.8.0.3",
 }
 REGION: Final = "us-east-1"

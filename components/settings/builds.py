@@ -19,13 +19,13 @@ REUSES: Final = (BY_JOB, BY_SERVICE, NEVER)
 """What derives a new image from the previous one if only the code changed. NEVER: a full build."""
 
 EXECUTOR_IMAGE: Final = (
-    "ghcr.io/osscontainertools/kaniko:v1.29.1"
-    "@sha256:e7cba1f7e70c01c8ee1cbe622d07990c04dea550430c4c81319d26679226cd37"
+    "ghcr.io/osscontainertools/kaniko:v1.29.4-debug"
+    "@sha256:7530b84d61662a85932d563bfc100cfa81918ec50d3ec6c779b87c30caa660df"
 )
 """The maintained fork of Kaniko, since Google archived its own.
 
-The digest is that of the image's index. Three public repositories that are independent of each other pin it
-for this tag: kubevela/kubevela.github.io, ai-lab-tech/triton-control and hitmakers-games/aof-agent.
+The digest is the one that the maintainers pin for all platforms in osscontainertools/kaniko-action. They pin
+only the variant `debug`, which is the same executor with BusyBox beside it.
 docs/operations/build-security.md shows how to verify its signature.
 """
 

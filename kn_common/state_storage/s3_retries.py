@@ -31,8 +31,7 @@ _CONFLICT_DELAY: Final = 0.05
 def retry_conflicts(client: Any) -> None:
     """Make a botocore client retry the writes that get 409.
 
-    AWS responds with it during another conditional write. versitygw does when it cannot create a file, for
-    example because a concurrent deletion has removed the empty folder.
+    AWS responds with it during another conditional write. versitygw does when it cannot create a file.
     """
 
     def find_delay(response: Any, attempts: int, **_: object) -> float | None:

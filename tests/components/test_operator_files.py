@@ -83,7 +83,7 @@ def test_bundle_is_a_mirror_with_its_own_lock(tmp_path):
     assert {
         "quay.example/jetstack/cert-manager-acmesolver:1",
         "gcr.example/knative/ingress:1",
-        "docker.io/library/rabbitmq:4.3.6-management",
+        "docker.io/library/rabbitmq:4.3.9-management",
         "docker.io/envoyproxy/envoy:v1.37-latest",
     } <= set(images)
     assert any("/serving/cmd/queue@sha256:" in image for image in images)

@@ -22,7 +22,7 @@ from tests.knative.installer import Installer
 from tests.knative.manifests import Manifest
 from tests.knative.programs import CLUSTER_OPERATOR, EVENTING, OPERATOR, SERVING, TOPOLOGY_OPERATOR, Module
 
-VERSITYGW = Module("github.com/versity/versitygw", "v1.8.0")
+VERSITYGW = Module("github.com/versity/versitygw", "v1.12.0")
 
 _STARTED_EVENTING_WORKLOADS = (
     "eventing-controller",
