@@ -1,7 +1,7 @@
 """Bucket: an S3 bucket with its policies. No other module creates buckets."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -37,8 +37,8 @@ class BucketArgs:
     """Days until the objects with each key prefix are deleted. Other objects are kept."""
     noncurrent_days: int
     """Days until a replaced or deleted version is removed."""
-    busy_prefix: str = ""
-    """Key prefix whose noncurrent versions are removed after one day. Optional."""
+    busy_prefixes: Sequence[str] = ()
+    """Key prefixes whose noncurrent versions are removed after one day."""
     force_destroy: bool = False
     """Whether objects are deleted with the bucket. Otherwise only an empty bucket can be deleted."""
 
@@ -75,7 +75,7 @@ class Bucket(BaseComponent):
         )
         policy = bucket.bucket.apply(lambda actual: json.dumps(tls_only(args.cloud.bucket_arn(actual))))
         encryption = [encryption_rule(args.kms_key_arn)]
-        rules = lifecycle_rules(args.expire_days, args.noncurrent_days, args.busy_prefix)
+        rules = lifecycle_rules(args.expire_days, args.noncurrent_days, args.busy_prefixes)
         settings = [
             add_setting(s3.BucketOwnershipControls, "ownership", rule=owner),
             # S3 rejects concurrent changes of a bucket's access settings.
@@ -115,10 +115,12 @@ def encryption_rule(kms_key_arn: str) -> Manifest:
     return {"apply_server_side_encryption_by_default": by_default, "bucket_key_enabled": True}
 
 
-def lifecycle_rules(expire_days: Mapping[str, int], noncurrent_days: int, busy_prefix: str) -> list[Manifest]:
+def lifecycle_rules(
+    expire_days: Mapping[str, int], noncurrent_days: int, busy_prefixes: Sequence[str]
+) -> list[Manifest]:
     """Return the lifecycle rules for objects and their noncurrent versions.
 
-    An S3 rule has at most one prefix. Noncurrent versions under `busy_prefix` are kept for one day only,
+    An S3 rule has at most one prefix. Noncurrent versions under `busy_prefixes` are kept for one day only,
     because they slow down listings. Delete markers also slow down listings, so a rule removes them. That rule
     is not needed if all objects expire by age.
     """
@@ -132,8 +134,8 @@ def lifecycle_rules(expire_days: Mapping[str, int], noncurrent_days: int, busy_p
     if "" not in expire_days:
         add_rule("delete-markers", expiration={"expired_object_delete_marker": True})
     add_rule("old-versions", noncurrent_version_expiration={"noncurrent_days": noncurrent_days})
-    if busy_prefix:
-        name = f"old-versions-{busy_prefix.strip('/')}"
-        add_rule(name, busy_prefix, noncurrent_version_expiration={"noncurrent_days": 1})
+    for prefix in busy_prefixes:
+        name = f"old-versions-{prefix.strip('./')}"
+        add_rule(name, prefix, noncurrent_version_expiration={"noncurrent_days": 1})
     add_rule("unfinished-uploads", abort_incomplete_multipart_upload={"days_after_initiation": _UPLOAD_DAYS})
     return rules

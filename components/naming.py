@@ -122,23 +122,20 @@ REPLACED_FUNCTIONS: Final = "deletions/replaced/"
 FORM_RESULTS: Final = "runs/console/"
 """The results of the console's forms. They can contain credentials, so backups omit them."""
 
-LONG_TERM: Final = (
+QUEUES: Final = (
     ALERTS,
     AUDIT_EVENTS,
     DELAYED_EVENTS,
     DELETED_SECRETS,
-    REPLACED_FUNCTIONS,
     DURABLE_RUNS,
-    NAME_CLAIMS,
-    RETAINED_BUILDS,
+    REPLACED_FUNCTIONS,
     SECRET_CHANGES,
-    SECRET_INDEX,
     TEMPORARY_STAGES,
-    TENANTS,
     WAITING_OUTCOMES,
-    USAGE,
     WRITE_MARKER,
 )
+"""Prefixes of pending work in the bucket of functions' stacks. No recovery needs their old versions."""
+LONG_TERM: Final = (*QUEUES, NAME_CLAIMS, RETAINED_BUILDS, SECRET_INDEX, TENANTS, USAGE)
 """Prefixes of the objects that are stored in the bucket of functions' stacks."""
 
 BUCKET_ALLOWED: Final = (

@@ -52,7 +52,7 @@ The context bucket, whose objects are deleted after `storageContextDays` (7) unl
 """
 
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
 from urllib.parse import urlencode
 
 import pulumi
@@ -61,6 +61,9 @@ from components import naming
 from components.kubernetes_objects import BaseComponent
 from components.manifests.aws_regions import Cloud
 from components.settings.storage import AWS, compute_event_data_days
+
+_STACK_LOCKS: Final = ".pulumi/locks/"
+"""An update by Pulumi's CLI lists, writes and deletes them."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -135,7 +138,7 @@ class Storage(BaseComponent):
             noncurrent_days=1,
             force_destroy=args.delete_all or args.delete_contexts,
         )
-        state = bucket("state", args.state_bucket, protect, busy_prefix=naming.DURABLE_RUNS)
+        state = bucket("state", args.state_bucket, protect, busy_prefixes=(*naming.QUEUES, _STACK_LOCKS))
         state_url = state.apply(lambda bucket_name: _state_url(bucket_name, args))
         self._finish(source_bucket=source, context_bucket=contexts, state_url=state_url)
 

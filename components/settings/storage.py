@@ -100,7 +100,10 @@ class StorageSettings(Group):
     Default: `true` for the in-cluster storage and in `local`; required for other S3-compatible storage.
     """
     version_days: int = setting(values.count, 30)
-    """S3 only. Days after which replaced or deleted versions of code and state are deleted permanently."""
+    """S3 only. Days after which replaced or deleted versions of code and state are deleted permanently.
+
+    Old versions of pending work, such as waiting outcomes, are deleted after one day.
+    """
     protect: bool = setting(values.flag, False, derived=lambda environment, _: environment in {"stg", "prd"})
     """S3 only. Whether the source and state buckets are protected from deletion."""
 

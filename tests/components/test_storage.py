@@ -2,6 +2,8 @@
 
 import pytest
 
+from automation.assembly.connections import POLLED_PREFIXES
+from components import naming
 from components.bucket import Bucket, BucketArgs
 from components.manifests.aws_regions import Cloud
 from components.repository import Repository, RepositoryArgs
@@ -47,6 +49,11 @@ def lifecycle(made, bucket):
     return {rule.pop("id"): (rule.pop("filter")["prefix"], rule) for rule in rules}
 
 
+def test_every_polled_prefix_of_the_state_bucket_is_a_queue():
+    polled = [prefix for prefix in POLLED_PREFIXES if prefix.startswith(naming.LONG_TERM)]
+    assert [prefix for prefix in polled if prefix.startswith(naming.QUEUES)] == polled != []
+
+
 def test_only_contexts_and_logs_expire():
     def versions(days):
         return {"noncurrentVersionExpiration": {"noncurrentDays": days}}
@@ -59,7 +66,15 @@ def test_only_contexts_and_logs_expire():
     }
     source, context, state = (lifecycle(environment(), f"storage-{use}") for use in BUCKETS)
     assert source == base_rules
-    assert state == base_rules | {"old-versions-durable": ("durable/", versions(1))}
+    queues = "audit-events delayed-events deletions/replaced deletions/secrets durable secret-changes"
+    assert state == base_rules | {
+        **{
+            f"old-versions-{name}": (f"{name}/", versions(1))
+            for name in f"{queues} temporary-stages waiting-outcomes".split()
+        },
+        **{f"old-versions-{key}": (key, versions(1)) for key in ("alerts", "write-marker")},
+        "old-versions-pulumi/locks": (".pulumi/locks/", versions(1)),
+    }
     assert context == base_rules | {
         "old-versions": ("", versions(1)),
         "expire": ("build-context/", week),
