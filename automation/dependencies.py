@@ -60,6 +60,7 @@ from automation.quotas.stage_expiries import Expiries
 from automation.quotas.storage import StorageQuota
 from automation.quotas.storage_budget import StorageBudget
 from automation.repair.renewals import Renewals, ReplicaLister
+from automation.retention import image_count
 from automation.retention.expiry import AgingObjects
 from automation.retention.image_cleanup import Workloads
 from automation.retention.ownership import BucketOwnership
@@ -150,6 +151,8 @@ class Dependencies:
     """None means that nothing expires."""
     volume: StorageVolume = field(default_factory=StorageVolume)
     workloads: Workloads | None = None
+    is_ipv6_eks: Callable[[], bool] = lambda: False
+    """Asks the cluster. Raises DependencyUnavailable."""
     pod_poller: Callable[[FunctionId | None], Sequence[Json]] | None = None
     """Replaces `pod_logs.pods` in tasks that run every few seconds."""
     pod_lifetimes: Callable[[], PodLifetimes] | None = None
@@ -231,6 +234,7 @@ class Dependencies:
         self.renewals = Renewals(settings, self.stacks, self.services, clock, system)
         self.addresses = PublicAddresses(self.services, system)
         reserved = reservations.Reservations(self.task_cursor(reservations.TASK), clock, system)
+        self.image_count = image_count.ImageCount(self.images, self.task_cursor(image_count.TASK))
         self.stage_expiries = Expiries(objects, system)
         self.quotas = TenantQuotas(
             settings, self.tenants, reserved, self.stage_expiries, self.function_list, system

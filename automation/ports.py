@@ -6,7 +6,7 @@ PlatformError that identifies the party at fault. Any other exception is a bug.
 
 import contextlib
 import datetime
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import IO, Any, Final, NamedTuple, Protocol
@@ -416,8 +416,19 @@ class ImageRegistry:
         """Return all tags in the repository of functions' images."""
         raise DependencyUnavailable("this registry cannot list images")
 
+    def list_tag_names(self) -> Set[str]:
+        """Return the keys of `list_tags`, which most registries list with far fewer requests."""
+        return self.list_tags().keys()
+
+    def count_images(self) -> int:
+        """Return the number of functions' images that count against the registry's quota, if it has one."""
+        return 0
+
     def delete_images(self, digests: Sequence[str]) -> Iterator[str]:
-        """Delete images of functions with their tags, and yield the digests that no longer exist."""
+        """Delete images of functions with their tags, and yield the digests that no longer exist.
+
+        Raises RegistryAccessDenied if the registry refuses.
+        """
         raise DependencyUnavailable("this registry cannot delete images")
 
     def close(self) -> None:

@@ -1,6 +1,7 @@
 """Reads the addresses of the Kubernetes API server, which a NetworkPolicy cannot select by labels."""
 
 import contextlib
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
@@ -8,6 +9,11 @@ if TYPE_CHECKING:
 
 _SERVICE: Final = "/api/v1/namespaces/default/services/kubernetes"
 _ENDPOINTS: Final = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes"
+
+
+def is_eks(version: Mapping[str, str]) -> bool:
+    """Return whether the response to `/version` is that of Amazon EKS."""
+    return "-eks-" in version.get("gitVersion", "")
 
 
 def list_addresses(client: "Client") -> list[tuple[str, int]]:

@@ -135,7 +135,7 @@ def stores(args: PlatformSettings) -> StoresArgs | None:
         volume_gib=options.stores_volume_gib,
         storage_class=options.stores_storage_class,
         requests_millicores=options.stores_requests_millicores,
-        unused_image_minutes=args.registry.unused_image_minutes,
+        unused_image_minutes=args.registry.unused_image_minutes or 0,
         cache_repository=args.registry.expiring_repository,
         image_mirror=args.installation.image_mirror,
     )

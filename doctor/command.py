@@ -78,6 +78,7 @@ _CHECKS: Final[Mapping[str, _Check]] = {
     retention.EXPIRY: retention.check_expiry,
     retention.OWNERSHIP: retention.check_ownership,
     retention.FREE_SPACE: retention.check_free_space,
+    retention.IMAGES: retention.check_image_count,
     "Secrets at rest": secrets_at_rest.check_encryption,
     "environment": environment.check_objects,
     tenant_isolation.SUBJECT: tenant_isolation.check,

@@ -5,6 +5,7 @@ import shlex
 from collections.abc import Iterator
 from typing import Final
 
+from components.api_server import is_eks
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 
@@ -18,7 +19,7 @@ def choose_annotations(cluster: Cluster) -> dict[str, str]:
     Without any, the AWS Load Balancer Controller and EKS Auto Mode create an internal load balancer. Other
     EKS clusters create a Classic Load Balancer, which replaces the client's address.
     """
-    if "-eks-" not in cluster.version["gitVersion"]:
+    if not is_eks(cluster.version):
         return {}
     has_controller = cluster.kind("eks.amazonaws.com/v1", "TargetGroupBinding") or any(
         "aws-load-balancer-controller" in deployment["metadata"]["name"] for deployment in cluster.deployments

@@ -6,7 +6,7 @@ from typing import Final
 
 from automation.adapters.kubernetes.client import TASK_CONFIG_MAP_NAME as CONFIGMAP
 from automation.functions.isolation_status import ENFORCED, ENFORCEMENT_REMEDY, IGNORED, POLICIES
-from components.api_server import list_addresses
+from components.api_server import is_eks, list_addresses
 from components.manifests.knative import GATEWAY_LABELS
 from components.manifests.service import NAME as SERVICE
 from doctor.cluster import Cluster, Manifest
@@ -33,6 +33,9 @@ def check_policies(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[
     enforcement, subject = read_enforcement(cluster, service), "network policies"
     if enforcement == ENFORCED:
         yield Finding(subject, State.OK, "enforced")
+    elif _is_ipv6_eks(cluster):
+        problem = "not enforced for IPv4: pods of an IPv6 cluster on EKS can connect to any IPv4 address"
+        yield Finding(subject, State.NOTE, problem, "install the environment on an IPv4 cluster")
     elif enforcement == IGNORED:
         problem = "not enforced: any pod can connect to any other pod"
         yield Finding(subject, State.NOTE, problem, ENFORCEMENT_REMEDY)
@@ -122,11 +125,20 @@ def _namespace(service: Manifest) -> str:
 
 def read_enforcement(cluster: Cluster, manifest: Manifest) -> str:
     """Return the enforcement test result for a manifest's namespace, or "" if it is unknown."""
-    namespace, name = manifest["metadata"]["namespace"], CONFIGMAP.format(task=POLICIES)
+    return IGNORED if _is_ipv6_eks(cluster) else read_task_result(cluster, manifest, POLICIES)
+
+
+def read_task_result(cluster: Cluster, manifest: Manifest, task: str) -> str:
+    """Return what a task of the control plane in a manifest's namespace has stored, or an empty string."""
+    namespace, name = manifest["metadata"]["namespace"], CONFIGMAP.format(task=task)
     try:
         return str(cluster.client.get(f"/api/v1/namespaces/{namespace}/configmaps/{name}")["data"]["last"])
     except NotFound:
         return ""
+
+
+def _is_ipv6_eks(cluster: Cluster) -> bool:
+    return is_eks(cluster.version) and any(":" in ip for ip, _ in list_addresses(cluster.client))
 
 
 def list_public_hosts(manifests: Sequence[Manifest]) -> list[str]:

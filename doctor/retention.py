@@ -1,4 +1,4 @@
-"""Checks that stored data expires, and that the stores' volumes have room."""
+"""Checks that stored data expires, and that the stores' volumes and the ECR repository have room."""
 
 import contextlib
 from collections.abc import Iterator, Sequence
@@ -6,18 +6,22 @@ from typing import Final
 
 from botocore.exceptions import BotoCoreError, ClientError, NoCredentialsError
 
-from automation.retention import ownership
+from automation.retention import image_count, ownership
 from components import naming
+from components.manifests import ecr_lifecycle
 from components.manifests.control_plane_variables import CLAIMED, CREATED
+from components.manifests.service import NAME as SERVICE
 from components.manifests.storage_volume import REMEDY, WARNING_SHARE, FreeSpace, to_share
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
+from doctor.network import find_manifest, read_task_result
 from doctor.object_storage import create_client, service_environment
 from kn_common.kubernetes_client.rest import ApiError, Unreachable
 
 EXPIRY: Final = "retention"
 OWNERSHIP: Final = "bucket owner"
 FREE_SPACE: Final = "free space"
+IMAGES: Final = "images"
 _WITHOUT_PROOF: Final = "nothing in it expires, and deleting a tenant leaves most of its objects"
 
 
@@ -72,6 +76,15 @@ def _predict_owner(variables: dict[str, str], bucket: str, identity: str) -> str
             return owner
         keys = (item["Key"] for page in s3.pages(bucket, "") for item in page.get("Contents", ()))
         return identity if variables.get("STORAGE_OWNERSHIP") == CLAIMED or ownership.is_empty(keys) else ""
+
+
+def check_image_count(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+    """Report the images that the control plane has counted in ECR."""
+    service = find_manifest(manifests, "Deployment", SERVICE)
+    if service and (count := read_task_result(cluster, service, image_count.TASK)).isdecimal():
+        is_filling = int(count) >= ecr_lifecycle.WARNING_IMAGES
+        state, remedy = (State.NOTE, ecr_lifecycle.REMEDY) if is_filling else (State.OK, "")
+        yield Finding(IMAGES, state, ecr_lifecycle.describe_count(int(count)), remedy)
 
 
 def check_free_space(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:

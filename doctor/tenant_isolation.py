@@ -45,7 +45,8 @@ def check(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     enforcement = read_enforcement(cluster, declared)
     if enforcement == IGNORED:
         yield _note(
-            "not effective: the cluster ignores NetworkPolicies, so functions can still reach the Broker",
+            "not effective: the cluster ignores NetworkPolicies, at least for IPv4, so tenants' code can "
+            "reach private addresses",
             ENFORCEMENT_REMEDY,
         )
         return

@@ -28,6 +28,7 @@ from service.observability.collectors import (
     durable_run_metrics,
     failing_function_metrics,
     gate_metrics,
+    image_metrics,
     outbox_metrics,
     periodic_task_metrics,
     quota_metrics,
@@ -79,6 +80,7 @@ def application(settings: Settings, pod_identity: type[PodIdentity] = PodIdentit
         metrics.registry.register(CallbackCollector(outbox_metrics, automation.deps.outbox.stats))
     metrics.registry.register(CallbackCollector(durable_run_metrics, automation.durable_runs.metrics))
     metrics.registry.register(CallbackCollector(quota_metrics, lambda: automation.deps.quotas.rejections))
+    metrics.registry.register(CallbackCollector(image_metrics, lambda: automation.deps.image_count.count))
     if settings.automation.gates.rules:
         metrics.registry.register(CallbackCollector(gate_metrics, automation.deps.gates.counts))
     if settings.automation.drift.checks_per_minute:

@@ -299,6 +299,7 @@ def _create_user_endpoints(
         renewals=deps.renewals,
         task_failures=automation.task_failures,
         volume=deps.volume,
+        image_count=deps.image_count,
         broker=deps.broker,
         images=deps.images,
         policy_check=deps.task_cursor(POLICIES),

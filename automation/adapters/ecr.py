@@ -21,7 +21,7 @@ from automation.adapters import code_layer, registry_credentials
 from automation.adapters.http.proxy import proxied_pool
 from automation.adapters.registries import RETRY, OciRegistry
 from automation.adapters.registry_client import TIMEOUT, ImageName, Repository
-from automation.errors import DependencyUnavailable
+from automation.errors import DependencyUnavailable, RegistryAccessDenied
 from automation.ports import ImageRegistry, TaggedImage
 from automation.settings import AutomationSettings
 from automation.source.image_layers import ImageConfig, PushedImage
@@ -105,20 +105,11 @@ class Ecr(ImageRegistry):
 
     def list_tags(self) -> Mapping[str, TaggedImage]:
         """See ImageRegistry. An index lacks its children, which ECR itself protects from deletion."""
+        images = self._list_images("ANY")  # The tag of an archived image protects it too.
+        return {tag: TaggedImage(digest, ()) for digest, tags in images.items() for tag in tags}
 
-        def list_all() -> dict[str, TaggedImage]:
-            pages = self._client.get_paginator("describe_images").paginate(
-                registryId=self._account,
-                repositoryName=self._settings.repository,
-                PaginationConfig={"PageSize": _MAX_LISTED},
-            )
-            return {
-                tag: TaggedImage(image["imageDigest"], ())
-                for image in pages.search("imageDetails")
-                for tag in image.get("imageTags", ())
-            }
-
-        return self._request(self._settings.repository, list_all, set(), "ecr:DescribeImages") or {}
+    def count_images(self) -> int:
+        return len(self._list_images("ACTIVE"))
 
     def delete_images(self, digests: Sequence[str]) -> Iterator[str]:
         """See ImageRegistry. ECR lists failures in a successful response. They stop no other image."""
@@ -156,6 +147,24 @@ class Ecr(ImageRegistry):
     def close(self) -> None:
         if self._cached_client is not None:
             self._cached_client.close()
+
+    def _list_images(self, status: str) -> Mapping[str, Sequence[str]]:
+        """Return the tags of each image with this status, by its digest."""
+
+        def list_all() -> dict[str, Any]:
+            pages = self._client.get_paginator("describe_images").paginate(
+                registryId=self._account,
+                repositoryName=self._settings.repository,
+                filter={"imageStatus": status},
+                PaginationConfig={"PageSize": _MAX_LISTED},
+            )
+            # The full details of 100,000 images would not fit into memory.
+            return {
+                image["imageDigest"]: image.get("imageTags", ()) for image in pages.search("imageDetails")
+            }
+
+        missing = {"RepositoryNotFoundException"}
+        return self._request(self._settings.repository, list_all, missing, "ecr:DescribeImages") or {}
 
     def _describe_image(self, repository: str, image: dict[str, str]) -> dict[str, Any] | None:
         """Return ECR's details of an image, None if it is missing, or _DENIED without permission."""
@@ -219,7 +228,7 @@ class Ecr(ImageRegistry):
             if code in ignored_codes:
                 return None
             if code in _ACCESS_DENIED_CODES and permission:
-                raise DependencyUnavailable(
+                raise RegistryAccessDenied(
                     f"ECR denied a request for repository {resource}: grant {permission} to the control "
                     "plane's role"
                 ) from error

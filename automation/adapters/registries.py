@@ -5,7 +5,7 @@ credentials for function images, if any, or the push credentials if the control 
 """
 
 import logging
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence, Set
 from typing import IO, Final
 
 import urllib3
@@ -13,9 +13,9 @@ import urllib3
 from automation.adapters import code_layer
 from automation.adapters.http.failures import describe_connection_error
 from automation.adapters.http.proxy import proxied_pool
-from automation.adapters.registry_client import TIMEOUT, ImageName, RegistryAccessDenied, Repository
+from automation.adapters.registry_client import TIMEOUT, ImageName, Repository
 from automation.adapters.registry_credentials import read_docker_auth
-from automation.errors import DependencyUnavailable
+from automation.errors import DependencyUnavailable, RegistryAccessDenied
 from automation.ports import ImageRegistry, TaggedImage
 from automation.settings import AutomationSettings
 from automation.source.image_layers import ImageConfig, PushedImage, digest_of
@@ -82,6 +82,9 @@ class OciRegistry(ImageRegistry):
             repository, reused, image, context, architecture=self._settings.functions.architecture
         )
 
+    def list_tag_names(self) -> Set[str]:
+        return set(self._repository(self._settings.repository).list_tags())
+
     def list_tags(self) -> Mapping[str, TaggedImage]:
         repository, images = self._repository(self._settings.repository), {}
         for tag in repository.list_tags():
@@ -91,10 +94,17 @@ class OciRegistry(ImageRegistry):
         return images
 
     def delete_images(self, digests: Sequence[str]) -> Iterator[str]:
-        repository = self._repository(self._settings.repository)
+        """See ImageRegistry. An image that the registry protects stops no other."""
+        repository, refusal = self._repository(self._settings.repository), None
         for digest in digests:
-            repository.delete_manifest(digest)
-            yield digest
+            try:
+                repository.delete_manifest(digest)
+            except RegistryAccessDenied as error:
+                refusal = error
+            else:
+                yield digest
+        if refusal:
+            raise refusal
 
     def close(self) -> None:
         self._http.clear()

@@ -13,7 +13,7 @@ from urllib.parse import urljoin, urlsplit
 import urllib3
 from urllib3.exceptions import HTTPError
 
-from automation.errors import DependencyUnavailable
+from automation.errors import DependencyUnavailable, RegistryAccessDenied
 from automation.source.image_layers import ImageConfig, PushedImage, digest_of
 from kn_common.architecture import ARCHITECTURES
 
@@ -36,11 +36,8 @@ _PARAMETER: Final = re.compile(r'(\w+)="([^"]*)"')
 _NEXT_PAGE: Final = re.compile(r'<([^>]*)>; *rel="?next')
 _MAX_ERROR_CHARACTERS: Final = 300
 _CHUNK_BYTES: Final = 1024 * 1024
-
-
-class RegistryAccessDenied(DependencyUnavailable):
-    """The registry rejected the credentials, or does not permit the operation."""
-
+_REFUSALS: Final = (400, 405, 409, 412, 501)
+"""Besides 401 and 403, how registries reject the deletion of any image, or of a protected one."""
 
 AuthProvider = Callable[[], Mapping[str, str]]
 """Returns a registry's Authorization header, or no headers. Raises DependencyUnavailable."""
@@ -128,7 +125,12 @@ class Repository:
 
     def delete_manifest(self, digest: str) -> None:
         """Delete a manifest and its tags, if it exists. Raises DependencyUnavailable."""
-        _check_status(self._request("DELETE", f"manifests/{digest}"), (202, 404))
+        response = self._request("DELETE", f"manifests/{digest}")
+        if response.status in _REFUSALS:
+            raise RegistryAccessDenied(
+                f"the registry returned {response.status} for the deletion of {digest}"
+            )
+        _check_status(response, (200, 202, 204, 404))
 
     def config(self, manifest: Mapping[str, Any]) -> dict[str, Any]:
         """Return the configuration of an image. Raises DependencyUnavailable."""

@@ -14,10 +14,9 @@ from automation.adapters.registry_client import (
     TIMEOUT,
     AuthProvider,
     ImageName,
-    RegistryAccessDenied,
     Repository,
 )
-from automation.errors import DependencyUnavailable
+from automation.errors import DependencyUnavailable, RegistryAccessDenied
 from kn_common.job_variables import ECR_REGION, INSECURE_REGISTRY
 
 _RETRY: Final = urllib3.Retry(total=2, status=0, backoff_factor=0.5)

@@ -38,6 +38,7 @@ def connect(
     from automation.adapters.http.dead_letters import HttpDeadLetterSink
     from automation.adapters.http.delivery_reports import HttpDeliveryReports
     from automation.adapters.http.function_client import HttpFunctions
+    from automation.adapters.kubernetes.api_server import KubernetesApiServer
     from automation.adapters.kubernetes.build_logs import KubernetesBuildLogs
     from automation.adapters.kubernetes.builds import KubernetesBuilds
     from automation.adapters.kubernetes.function_logs import KubernetesFunctionLogs
@@ -111,6 +112,7 @@ def connect(
         token_storage=resources.add(KubernetesTokenStorage(settings)),
         secret_storage=resources.add(KubernetesSecretStorage(settings)),
         workloads=resources.add(KubernetesWorkloads(settings)),
+        is_ipv6_eks=resources.add(KubernetesApiServer(settings)).is_ipv6_eks,
         find_storage_problem=StorageCheck(settings, objects).find_problem,
     )
     return deps

@@ -70,9 +70,9 @@ from automation.repair.reconciler import RECONCILER_SECONDS, Reconciler
 from automation.repair.renewals import RENEWAL_SECONDS, ApplyObservation
 from automation.repair.stack_cleanup import CLEANUP_SECONDS, EXPIRY_SECONDS, StackCleanup
 from automation.repair.topology_retries import TOPOLOGY, TOPOLOGY_SECONDS, TopologyRetries
-from automation.retention import expiry
+from automation.retention import expiry, image_count
 from automation.retention.holds import HoldFinder
-from automation.retention.image_cleanup import ImageCleanup
+from automation.retention.image_cleanup import DELETED_TENANTS_SECONDS, ImageCleanup
 from automation.retention.volume import Eviction
 from automation.rollouts.revision_cleanup import REVISION_CLEANUP_SECONDS, RevisionCleanup
 from automation.rollouts.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
@@ -83,7 +83,7 @@ from automation.status import crash_loops, health_alerts, late_schedules, schedu
 from automation.status.health_monitor import FAILURE_CHECK_SECONDS, MAX_SCAN_INTERVAL_SECONDS
 from automation.status.network_policy_check import POLICY_SECONDS, NetworkPolicyCheck
 from automation.tenants import deletion, held_event_expiry, stored_data, suspension
-from components.manifests import registry_garbage, storage_volume
+from components.manifests import aws_regions, registry_garbage, storage_volume
 from monitor.events import Message
 
 
@@ -160,8 +160,9 @@ def create_image_scanner(
 def create_image_cleanup(deps: Dependencies) -> ImageCleanup:
     """Return the task that deletes unused images."""
     assert deps.workloads is not None
+    minutes = deps.settings.registry_options.unused_image_minutes
     return ImageCleanup(
-        grace_period=datetime.timedelta(minutes=deps.settings.registry_options.unused_image_minutes),
+        grace_period=datetime.timedelta(minutes=minutes) if minutes else None,
         stacks=deps.stacks,
         objects=deps.objects,
         registry=deps.images,
@@ -274,7 +275,9 @@ def create_periodic_tasks(automation: Automation, deps: Dependencies) -> list[Pe
         PeriodicTask("reconciliation", unreported_builds.run_once, RECONCILE_SECONDS),
         PeriodicTask(ROLLOUTS, watcher.run_once, ROLLOUT_SECONDS, watcher.next_interval),
         PeriodicTask(
-            "unused revisions", RevisionCleanup(deps.services, deps.state).run_once, REVISION_CLEANUP_SECONDS
+            "unused revisions",
+            RevisionCleanup(deps.services, deps.state, clock).run_once,
+            REVISION_CLEANUP_SECONDS,
         ),
         PeriodicTask(BUILDS, starter.run_once, RECONCILE_SECONDS, starter.next_interval),
         PeriodicTask("process ends", automation.process_exits.run_once, PROCESS_EXIT_POLL_SECONDS),
@@ -354,15 +357,20 @@ def create_periodic_tasks(automation: Automation, deps: Dependencies) -> list[Pe
                 SCANS, create_image_scanner(deps, automation.process_observation).run_once, SCAN_SECONDS
             )
         )
-    if minutes := settings.registry_options.unused_image_minutes:
-        seconds = registry_garbage.interval_seconds(minutes)
+    if deps.workloads is not None and settings.deletes_images:
+        minutes = settings.registry_options.unused_image_minutes
+        seconds = registry_garbage.interval_seconds(minutes) if minutes else DELETED_TENANTS_SECONDS
         tasks.append(PeriodicTask("unused images", create_image_cleanup(deps).run_once, seconds))
+    if settings.environment != "local" and aws_regions.cloud_from_registry_host(settings.registry):
+        tasks.append(PeriodicTask(image_count.TASK, deps.image_count.run_once, image_count.COUNT_SECONDS))
     if isinstance(deps.calls, InvocationCounter):
         tasks.append(PeriodicTask("calls", deps.calls.run_once, SAMPLE_SECONDS))
     if deps.topology:
         tasks.append(PeriodicTask(TOPOLOGY, TopologyRetries(deps.topology).run_once, TOPOLOGY_SECONDS))
     if settings.closed_url:
-        check = NetworkPolicyCheck(settings.closed_url, deps.task_cursor(POLICIES), clock, deps.system)
+        check = NetworkPolicyCheck(
+            settings.closed_url, deps.task_cursor(POLICIES), clock, deps.is_ipv6_eks, deps.system
+        )
         tasks.append(PeriodicTask(POLICIES, check.run_once, POLICY_SECONDS, check.next_interval))
     if settings.gates.rules:
         tasks.append(PeriodicTask("expiries", cleanup.expire_approvals, EXPIRY_SECONDS))

@@ -98,7 +98,7 @@ class OwnImages:
 
     def after(self, old: FunctionState, new: FunctionState, event: Event | None) -> None:
         """See UpdateObserver. The next pass of the cleanup adds what this fails to record."""
-        if not self._settings.registry_options.unused_image_minutes:
+        if not self._settings.deletes_images:
             return
         try:
             self.add(self.find_in(new) - self.find_in(old))

@@ -69,6 +69,7 @@ class Reason(enum.StrEnum):
     STALLED = "DeliveryStalled"
     VOLUME_FILLING = "StorageVolumeFilling"
     TASK_FAILING = "BackgroundTaskFailing"
+    REPOSITORY_FILLING = "ImageRepositoryFilling"
     NOT_ISOLATED = "IsolationNotEnforced"
     SETTINGS_PENDING = "SettingsNotApplied"
     OUTCOMES_DISCARDED = "OutcomesDiscarded"

@@ -12,7 +12,7 @@ from automation.functions.missed_work import DeadLetterReport, lost_outcome_cond
 from automation.functions.remedies import trigger_remedies
 from automation.functions.shortages import Shortage, fleet_shortage_conditions
 from automation.functions.waiting_outcomes import WaitingOutcomes, waiting_outcome_conditions
-from components.manifests import storage_volume
+from components.manifests import ecr_lifecycle, storage_volume
 
 if TYPE_CHECKING:  # The CLI cannot import it.
     from automation.functions.trigger_status import DeliveryProblem
@@ -70,6 +70,8 @@ class EnvironmentObservations:
     """Background tasks that keep failing, each with `task`, `since` and `error`."""
     volume_shortage: str = ""
     """What is running out on the volume of the in-cluster storage."""
+    image_count: int = 0
+    """The images in the ECR repository of functions."""
     tenant_isolation: str | None = None
     """One of the states in `isolation_status`. Tenants do not get it."""
     dead_letter_report: DeadLetterReport = field(default_factory=DeadLetterReport)
@@ -143,13 +145,24 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
                 remedies=doctor,
             )
         ]
+    if observed.image_count >= ecr_lifecycle.WARNING_IMAGES:
+        conditions += [
+            Condition(
+                reason=Reason.REPOSITORY_FILLING,
+                title="The repository of functions' images is filling up",
+                cause=ecr_lifecycle.describe_count(observed.image_count),
+                note=f"An operator should {ecr_lifecycle.REMEDY}.",
+                remedies=doctor,
+            )
+        ]
     if observed.tenant_isolation == IGNORED:
         conditions += [
             Condition(
                 reason=Reason.NOT_ISOLATED,
                 level=Level.FAILED,
                 title="Tenant isolation is not enforced",
-                cause="the cluster ignores NetworkPolicies, so functions can reach the Broker and each other",
+                cause="the cluster ignores NetworkPolicies, at least for IPv4, so tenants' code can reach "
+                "private addresses",
                 note=f"To enforce it, {ENFORCEMENT_REMEDY}.",
                 remedies=doctor,
             )

@@ -13,5 +13,6 @@ OFF: Final = "off"
 ENFORCEMENT_REMEDY: Final = (
     "install a network plugin that enforces NetworkPolicies; on EKS, set enableNetworkPolicy in the add-on "
     "vpc-cni; with EKS Auto Mode, set enable-network-policy-controller in the ConfigMap "
-    "kube-system/amazon-vpc-cni; see docs/operations/networking.md#amazon-vpc-cni"
+    "kube-system/amazon-vpc-cni; on EKS, the cluster must also use IPv4; "
+    "see docs/operations/networking.md#amazon-vpc-cni"
 )

@@ -1,4 +1,7 @@
-"""Deletes the images of builds from ECR or the in-cluster registry once nothing uses them.
+"""Deletes the images of builds from the registry once nothing uses them.
+
+The cleanup sees only this environment, and another may run an image from an external registry. Unless the
+operator sets a grace period, it therefore deletes only the images whose tag has the hash of a deleted tenant.
 
 Only the platform's own builds are candidates. A tag's name does not prove who pushed it, so each build's tag
 and digest are recorded in the bucket. The digest also finds an image whose tag a later build has taken.
@@ -13,14 +16,15 @@ one tenant's image for another.
 In the cluster, deletion removes only the manifest. `components.manifests.registry_garbage` frees the layers.
 """
 
+import contextlib
 import datetime
 import json
 import logging
-from collections.abc import Callable, Iterator, Mapping, Set
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from typing import Final, Protocol
 
 from automation.builds.built_images import TAG_OR_DIGEST, UNUSED_IMAGES, BuiltImages, OwnImages
-from automation.errors import DependencyUnavailable
+from automation.errors import DependencyUnavailable, RegistryAccessDenied
 from automation.functions import serialization
 from automation.periodic.periodic_tasks import ShouldStop
 from automation.plans.pending_plan_index import PendingPlanIndex
@@ -29,6 +33,11 @@ from automation.quotas.stage_expiries import Expiries
 from automation.quotas.tenant_records import TenantRecords
 from components import naming
 
+DELETED_TENANTS_SECONDS: Final = 6 * 3600.0
+"""The interval without a grace period. A pass with candidates may request every manifest."""
+
+_DELETED_TENANTS_GRACE: Final = datetime.timedelta(days=1)
+_PAUSE_AFTER_REFUSAL: Final = datetime.timedelta(days=7)
 _DIGEST_PREFIX: Final = "sha256:"
 _LOG: Final = logging.getLogger(__name__)
 
@@ -49,7 +58,7 @@ class ImageCleanup:
     def __init__(
         self,
         *,
-        grace_period: datetime.timedelta,
+        grace_period: datetime.timedelta | None,
         stacks: DeploymentEngine,
         objects: ObjectStore,
         registry: ImageRegistry,
@@ -61,7 +70,8 @@ class ImageCleanup:
         tenants: TenantRecords,
         clock: Callable[[], datetime.datetime],
     ) -> None:
-        self._grace_period = grace_period
+        self._deletes_by_age = grace_period is not None
+        self._grace_period = _DELETED_TENANTS_GRACE if grace_period is None else grace_period
         self._stacks = stacks
         self._objects = objects
         self._registry = registry
@@ -72,12 +82,17 @@ class ImageCleanup:
         self._stage_expiries = stage_expiries
         self._tenants = tenants
         self._clock = clock
+        self._refused_at: datetime.datetime | None = None
 
     def run_once(self, should_stop: ShouldStop = lambda: False) -> int:
         """Delete the images whose grace period is over. Return their number. Raises DependencyUnavailable."""
+        if not (self._deletes_by_age or self._has_images_of_deleted_tenants()):
+            self._start_grace_periods(frozenset())
+            return 0
         # The candidates are listed before their users, so an image that is pushed meanwhile is no candidate.
         own, tags = self._own_images.list_all(), self._registry.list_tags()
-        self._own_images.add(of_deleted_tenants := self._find_of_deleted_tenants(tags.keys() - own))
+        of_deleted_tenants = naming.select_image_tags(tags, self._list_deleted_tenants())
+        self._own_images.add(of_deleted_tenants - own)
         own |= of_deleted_tenants
         digests = {tags[tag].digest for tag in own & tags.keys()} | set(filter(_is_digest, own))
         used, references = set[str](), own | digests
@@ -86,24 +101,47 @@ class ImageCleanup:
                 return 0
             used |= references.intersection([*TAG_OR_DIGEST.findall(text), *built])
             self._own_images.add(built - own)
+        deletable = own if self._deletes_by_age else of_deleted_tenants
         for tag, image in tags.items():
-            if tag in used or tag not in own:
+            if tag in used or tag not in deletable:
                 used |= {image.digest, *image.children}
 
-        deleted = set[str]()
-        for digest in self._registry.delete_images(self._start_grace_periods(digests - used)):
-            _LOG.info("deleted unused image", extra={"kl_image": digest})
-            self._own_images.forget(digest)
-            deleted.add(digest)
+        candidates = digests if self._deletes_by_age else {tags[tag].digest for tag in deletable}
+        deleted = self._delete(self._start_grace_periods(candidates - used))
         remaining_tags = {tag for tag, image in tags.items() if image.digest not in deleted}
         for reference in sorted(own - used - remaining_tags - digests):
             self._own_images.forget(reference)
         return len(deleted)
 
-    def _find_of_deleted_tenants(self, tags: Set[str]) -> set[str]:
+    def _has_images_of_deleted_tenants(self) -> bool:
+        """Return whether a pass may delete any. Often, the credentials allow only pulls."""
+        if self._refused_at and self._clock() - self._refused_at < _PAUSE_AFTER_REFUSAL:
+            return False
+        tenants = self._list_deleted_tenants()
+        with self._tolerate_refusal():
+            return bool(tenants and naming.select_image_tags(self._registry.list_tag_names(), tenants))
+        return False
+
+    def _list_deleted_tenants(self) -> list[str]:
         self._tenants.reload()
-        deleted = [tenant for tenant, record in self._tenants.cached.items() if record.is_gone]
-        return naming.select_image_tags(tags, deleted)
+        return [tenant for tenant, record in self._tenants.cached.items() if record.is_gone]
+
+    def _delete(self, digests: Sequence[str]) -> set[str]:
+        deleted = set[str]()
+        with self._tolerate_refusal():
+            for digest in self._registry.delete_images(digests):
+                _LOG.info("deleted unused image", extra={"kl_image": digest})
+                self._own_images.forget(digest)
+                deleted.add(digest)
+        return deleted
+
+    @contextlib.contextmanager
+    def _tolerate_refusal(self) -> Iterator[None]:
+        try:
+            yield
+        except RegistryAccessDenied as error:
+            _LOG.warning("the registry refuses the cleanup of images", extra={"kl_error": error.message})
+            self._refused_at = self._clock()
 
     def _read_users(self) -> Iterator[tuple[str, Set[str]]]:
         """Yield each text that can keep an image, with the images that it proves to be the platform's."""

@@ -3,10 +3,14 @@
 Each Revision occupies a Deployment and two Services, and Knative retains at least 20 by default. Its
 settings for that apply to every Knative Service in the cluster, so the platform leaves them alone.
 
+A Revision stays for its timeout after it has lost its route. A request may still wait for its cold start, and
+Knative's activator neither reroutes nor fails that request when the Revision is deleted.
+
 A run lists only the Revisions that no Route names, which are usually none. Every replica does this, because
 a second deletion has no effect.
 """
 
+import datetime
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, Protocol
@@ -20,6 +24,7 @@ from components.manifests.function import NUMBER
 REVISION_CLEANUP_SECONDS: Final = 10.0
 
 _SERVICE_UID: Final = "serving.knative.dev/serviceUID"
+_UNROUTED_AT: Final = "serving.knative.dev/routingStateModified"
 _NO_GC: Final = "serving.knative.dev/no-gc"
 """The annotation with which an operator keeps a Revision from Knative's own collection."""
 
@@ -40,7 +45,13 @@ class RevisionStore(Protocol):
 class RevisionCleanup:
     """Deletes a Revision if Knative, its Service and its function's record agree that it is unused."""
 
-    def __init__(self, cluster: RevisionStore, find_state: Callable[[FunctionId], FunctionState]) -> None:
+    def __init__(
+        self,
+        cluster: RevisionStore,
+        find_state: Callable[[FunctionId], FunctionState],
+        clock: Callable[[], datetime.datetime],
+    ) -> None:
+        self._clock = clock
         self._cluster = cluster
         self._find_state = find_state
         self._foreign_services: set[str] = set()
@@ -52,7 +63,9 @@ class RevisionCleanup:
         for revision in self._cluster.list_unrouted_revisions():
             metadata = revision["metadata"]
             is_preserved = (metadata.get("annotations") or {}).get(_NO_GC, "").lower() == "true"
-            if not (is_preserved or metadata.get("deletionTimestamp")):
+            if not (is_preserved or metadata.get("deletionTimestamp")) and _is_drained(
+                revision, self._clock()
+            ):
                 owner = FunctionId.from_labels(revision), metadata["labels"].get(_SERVICE_UID, "")
                 candidates[owner].append(metadata)
         self._foreign_services &= {uid for _, uid in candidates}
@@ -82,6 +95,15 @@ class RevisionCleanup:
             return 0
         recorded = _list_recorded(state)
         return sum(self._cluster.delete_revision(each) for each in unrouted if each["name"] not in recorded)
+
+
+def _is_drained(revision: Json, now: datetime.datetime) -> bool:
+    """Return whether a Revision is known to have had no route for its timeout."""
+    try:
+        unrouted_at = datetime.datetime.fromisoformat(revision["metadata"]["annotations"][_UNROUTED_AT])
+        return now - unrouted_at > datetime.timedelta(seconds=revision["spec"]["timeoutSeconds"])
+    except (KeyError, TypeError, ValueError):
+        return False
 
 
 def _list_routed(service: Json) -> set[str | None]:

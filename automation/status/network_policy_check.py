@@ -2,6 +2,9 @@
 
 The status and `env doctor` read the result from this task's ConfigMap. The network plugin's name does not
 show whether policies are enforced.
+
+On an IPv6 cluster, EKS gives each pod a second interface for IPv4, to which no policy applies. The connection
+would use IPv6 and prove nothing, so such a cluster counts as one that ignores policies.
 """
 
 import datetime
@@ -31,12 +34,18 @@ class NetworkPolicyCheck:
     """Connects to a blocked address, and stores the result for all replicas."""
 
     def __init__(
-        self, url: str, cursor: TaskCursor, now: Callable[[], datetime.datetime], system: System = REAL
+        self,
+        url: str,
+        cursor: TaskCursor,
+        now: Callable[[], datetime.datetime],
+        is_ipv6_eks: Callable[[], bool],
+        system: System = REAL,
     ) -> None:
         self._system = system
         self._address = urlsplit(url)
         self._cursor = cursor
         self._now = now
+        self._is_ipv6_eks = is_ipv6_eks
         self._started = system.monotonic()
         self._result = ""
 
@@ -46,9 +55,7 @@ class NetworkPolicyCheck:
 
     def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Probe once. Return 1 if the probe was conclusive. Raises DependencyUnavailable."""
-        if self._system.monotonic() - self._started < _ENFORCEMENT_DELAY_SECONDS or not (
-            result := self._probe()
-        ):
+        if not (result := IGNORED if self._is_ipv6_eks() else self._probe()):
             return 0
         self._cursor.advance(replace(self._cursor.position(), last=result, at=self._now()))
         self._result = result
@@ -59,6 +66,8 @@ class NetworkPolicyCheck:
 
         Some network plugins drop packets, and others reject them. An unavailable host can look like either.
         """
+        if self._system.monotonic() - self._started < _ENFORCEMENT_DELAY_SECONDS:
+            return ""
         port = self._address.port or 443
         allowed_port = _ALLOWED_PORTS.get(port)
         if allowed_port and self._find_connection_error(allowed_port):

@@ -20,7 +20,7 @@ from automation.retention.holds import find_job_name
 from automation.tenants import stored_data
 from components import naming
 
-_COUNT_SECONDS: Final = 10.0
+COUNT_SECONDS: Final = 10.0
 """A dry run must respond before its client gives up, however much the tenant has stored."""
 
 
@@ -96,7 +96,7 @@ class _TimeLimitedBucket:
     def __init__(self, deps: Dependencies) -> None:
         self._objects = deps.objects
         self._system = deps.system
-        self._deadline = deps.system.monotonic() + _COUNT_SECONDS
+        self._deadline = deps.system.monotonic() + COUNT_SECONDS
 
     def keys(self, prefix: str, after: str = "") -> Iterator[str]:
         self.check_deadline()

@@ -1,18 +1,21 @@
 """Records what operators request for a tenant. The periodic tasks of this package carry it out."""
 
+import asyncio
+import contextlib
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
 from automation.concurrency.threads import BoundedExecutor
 from automation.dependencies import Dependencies
-from automation.errors import TenantConflict
+from automation.errors import DependencyUnavailable, TenantConflict
 from automation.events.model import FunctionId, Sender
 from automation.invocations.invoker import require_known
 from automation.outbox.audit_log import AuditEntry, AuditLog
 from automation.quotas.tenant_records import State, TenantRecord
 from automation.tenants import deletion, suspension
-from automation.tenants.erasure import Erasure, ObjectCounts
+from automation.tenants.erasure import COUNT_SECONDS, Erasure, ObjectCounts
 from automation.tenants.held_events import HeldEvents
+from components import naming
 from components.settings.tenant_quotas import Limits
 
 
@@ -106,6 +109,15 @@ class TenantManager:
         """Count the objects that a tenant's deletion would delete and keep."""
         functions = self.deps.function_list
         return await self.threads.call(lambda: Erasure(self.deps, tenant, [*functions.ids(tenant)]).count())
+
+    async def list_images(self, tenant: str) -> list[str] | None:
+        """Return the tags that the cleanup finds after a tenant's deletion, or None if they are unknown."""
+        if not self.deps.settings.deletes_images:
+            return []
+        with contextlib.suppress(DependencyUnavailable, TimeoutError):
+            tags = await asyncio.wait_for(self.threads.call(self.deps.images.list_tag_names), COUNT_SECONDS)
+            return sorted(naming.select_image_tags(tags, [tenant]))
+        return None
 
     async def delete(self, tenant: str, sender: Sender) -> TenantRecord:
         """Start a tenant's deletion, unless it is running, or has left nothing that it could delete now."""

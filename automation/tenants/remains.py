@@ -32,7 +32,6 @@ def list_remains(
         "tenantPlacement": list(tenant_placement.parse(settings.tenants.placement)),
     }
     keys = ", ".join([*grants, *(key for key, tenants in tables.items() if tenant in tenants)])
-    minutes = settings.registry_options.unused_image_minutes
     messages = {
         "stack_keys": keys and f"its entries in the stack keys {keys}",
         "sso_claims": sso_claim
@@ -46,9 +45,8 @@ def list_remains(
         "its stages, because the stack did not create that bucket; delete it before you reuse the ID",
         "usage": f"the hourly usage of its functions, for {settings.tenants.usage_days} days",
         "audit": f"the audit event of its deletion, for {settings.storage.context_days} days",
-        "images": f"its images in {settings.image_repository}"
-        + (f", until they have been unused for {minutes} minutes" if minutes else "")
-        + ", and layers in the build cache",
+        "images": f"its images in {settings.image_repository}{_describe_image_cleanup(settings)}, and layers "
+        "in the build cache",
         "external": f"images that you pushed to {select_own_path(tenant, settings)}/ or to other registries, "
         f"code that you stored outside {naming.OWN_SOURCES}{tenant}/, and unused Secrets "
         f"{naming.secret_prefix(tenant)}* that you created; delete them before you reuse the ID",
@@ -56,3 +54,11 @@ def list_remains(
         "telemetry": "the names of its functions, and what monitoring and event sinks have received",
     }
     return [{"kind": kind, "message": message} for kind, message in messages.items() if message]
+
+
+def _describe_image_cleanup(settings: AutomationSettings) -> str:
+    if not settings.deletes_images:
+        return ""
+    if minutes := settings.registry_options.unused_image_minutes:
+        return f", until they have been unused for {minutes} minutes"
+    return ", except those that the dry run lists, which go after a day if the registry allows it"

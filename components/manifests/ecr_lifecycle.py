@@ -1,6 +1,17 @@
-"""The lifecycle policy of an ECR repository."""
+"""The lifecycle policy of an ECR repository, and the warning before it is full."""
+
+from typing import Final
 
 from components.manifests.metadata import Manifest
+
+_DEFAULT_QUOTA: Final = 100_000
+WARNING_IMAGES: Final = _DEFAULT_QUOTA // 2
+REMEDY: Final = "set or lower registryUnusedImageMinutes; see docs/operations/maintenance.md#image-cleanup"
+
+
+def describe_count(count: int) -> str:
+    """Compare the number of images in a repository with its quota."""
+    return f"the ECR repository has {count:,} images; by default, builds fail at {_DEFAULT_QUOTA:,}"
 
 
 def expiry(days: int, untagged_days: int = 0) -> Manifest:

@@ -92,14 +92,14 @@ class RegistrySettings(Group):
 
     Type: list of `host[:port]`.
     """
-    unused_image_minutes: int = setting(
-        values.within(0, 525_600), 0, variable="REGISTRY_UNUSED_IMAGE_MINUTES", derived=lambda *_: 1440
+    unused_image_minutes: int | None = setting(
+        values.within(0, 525_600), None, variable="REGISTRY_UNUSED_IMAGE_MINUTES"
     )
-    """ECR and the in-cluster registry only. Minutes after which a build's unused image is deleted.
+    """Minutes after which a build's image is deleted if this environment does not use it.
 
-    0 keeps all images, and the in-cluster registry's cached layers.
+    Another environment may still run it. 0 keeps all images, and the in-cluster registry's cached layers.
 
-    Default: `1440`.
+    Default: `1440` in the in-cluster registry. In any other, only the images of deleted tenants are deleted.
     """
     kms_key_arn: str = setting(values.kms_key_arn, "")
     """ECR only. KMS key that encrypts the repositories.

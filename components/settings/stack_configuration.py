@@ -157,6 +157,8 @@ class PlatformSettings(Group):
         if not self.allowed_registries:
             registries = (self.registry_address, *(mirrored(prefix, mirror) for prefix in REGISTRIES))
             object.__setattr__(self, "allowed_registries", registries)
+        if self.runs_registry and self.registry.unused_image_minutes is None:  # No other environment uses it.
+            object.__setattr__(self, "registry", replace(self.registry, unused_image_minutes=1440))
         if mirror:
             self._use_mirror(mirror)
         if self.scan.image == SCANNER_IMAGE and not self.scan.builds and not self._allows(SCANNER_IMAGE):
@@ -179,8 +181,6 @@ class PlatformSettings(Group):
         result = super().variables()
         for name in GROUPS:
             result |= getattr(self, name).variables()
-        if not (self.runs_registry or self.registry.provider == ECR):  # Others' repositories may be shared.
-            result |= to_variables(RegistrySettings, unused_image_minutes="")
         if self.storage.provider == AWS:
             result |= to_variables(StorageSettings, expiry="")
             if self.delivery.eventing_stored_data is None and self.delivery.over_amqp:

@@ -137,6 +137,10 @@ def _print_counts(result: Mapping[str, Any], output: Output) -> None:
         output.info(
             f"  stored objects: {bound}{counts['deleted']} to delete, {bound}{counts['kept']} to keep"
         )
+    if (images := result.get("images", ())) is None:
+        output.info("  images: unknown, because the registry did not list them")
+    for tag in images or ():
+        output.info(f"  image to delete: {tag}")
 
 
 def _print_remains(result: Mapping[str, Any], output: Output) -> None:

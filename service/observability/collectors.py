@@ -92,6 +92,11 @@ def drift_metrics(counts: Mapping[str, int]) -> Iterable[Metric]:
     yield _by_outcome("knative_lambda_drift_checks", text, counts)
 
 
+def image_metrics(count: int) -> Iterable[Metric]:
+    """Yield the number of images that count against ECR's quota."""
+    yield _gauge("repository_images", "Images in the ECR repository of functions; 0 without ECR.", count)
+
+
 def periodic_task_metrics(tasks: Iterable[PeriodicTask]) -> Iterable[Metric]:
     """Yield the failure metrics of this replica's background tasks, with a series for every task."""
     text = "Background task runs that failed, entirely or for some objects."

@@ -13,7 +13,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Final
 
-from automation.adapters.registry_client import ImageName, RawManifest, RegistryAccessDenied, Repository
+from automation.adapters.registry_client import ImageName, RawManifest, Repository
+from automation.errors import RegistryAccessDenied
 from automation.source.image_layers import digest_of
 from components import image_names
 from components.manifests.registry_proxy import CACHE, IMAGE, ProxyRules, base_path

@@ -13,8 +13,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response, StreamingResponse
 from starlette.routing import Route
 
-from automation.adapters.registry_client import RegistryAccessDenied
-from automation.errors import DependencyUnavailable
+from automation.errors import DependencyUnavailable, RegistryAccessDenied
 from automation.source.image_layers import digest_of
 from service.registry_proxy import image_manifests
 from service.registry_proxy.access import BuildAccess

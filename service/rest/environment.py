@@ -28,6 +28,7 @@ from automation.periodic.task_failures import SharedTaskFailures
 from automation.periodic.task_leases import TaskCursor
 from automation.ports import ImageRegistry
 from automation.repair.renewals import Renewals
+from automation.retention.image_count import ImageCount
 from automation.retention.volume import StorageVolume
 from automation.settings import AutomationSettings
 from automation.status.backlogs import Backlogs, DeliveryReport
@@ -66,6 +67,7 @@ class EnvironmentStatus:
         renewals: Renewals,
         task_failures: SharedTaskFailures,
         volume: StorageVolume,
+        image_count: ImageCount,
         broker: EventSink,
         images: ImageRegistry,
         policy_check: TaskCursor,
@@ -78,6 +80,7 @@ class EnvironmentStatus:
         self._renewals = renewals
         self._task_failures = task_failures
         self._volume = volume
+        self._image_count = image_count
         self._broker = broker
         self._images = images
         self._policy_check = policy_check
@@ -159,6 +162,7 @@ class EnvironmentStatus:
                 lagging=self._renewals.lagging,
                 failing_tasks=list(map(vars, self._task_failures.current())),
                 volume_shortage=self._volume.describe_shortage(),
+                image_count=self._image_count.count,
                 tenant_isolation=isolation,
                 dead_letters=dead_letters,
                 dead_letter_report=report,

@@ -1,5 +1,6 @@
 """The endpoints that list, change and delete tenants, and report their usage over a period."""
 
+import asyncio
 from collections import Counter
 from dataclasses import dataclass
 from typing import Any, Final
@@ -122,7 +123,8 @@ def endpoints(
             "remains": remains.list_remains(tenant, settings, grants, claim, ownership_problem),
         }
         if dry_run and not record.is_being_deleted:  # Clients poll a running deletion with dry runs.
-            body["objects"] = vars(await manager.count_objects(tenant))
+            counts, images = await asyncio.gather(manager.count_objects(tenant), manager.list_images(tenant))
+            body |= {"objects": vars(counts), "images": images}
         return JSONResponse(body, 202 if record.is_being_deleted and not dry_run else 200)
 
     async def set_paused(request: Request) -> Response:

@@ -7,8 +7,8 @@ from components.settings.scan import SCANNER_IMAGE
 from tests.components.examples import ACCOUNT, ECR, KEY, PROVIDER, ROLE, UPSTREAM_SECRET
 
 KANIKO = (
-    "ghcr.io/osscontainertools/kaniko:v1.29.1"
-    "@sha256:e7cba1f7e70c01c8ee1cbe622d07990c04dea550430c4c81319d26679226cd37"
+    "ghcr.io/osscontainertools/kaniko:v1.29.4-debug"
+    "@sha256:7530b84d61662a85932d563bfc100cfa81918ec50d3ec6c779b87c30caa660df"
 )
 LIFECYCLE = (
     FluxResource(kind="GitRepository", name="homelab-config"),
@@ -172,7 +172,7 @@ TABLE = {
     "registryPushAddress": ("", "registry.images.svc.cluster.local:5000"),
     "registryRepository": ("knative-lambdas-stg", "team/functions"),
     "registryRetentionDays": (0, "45"),
-    "registryUnusedImageMinutes": (1440, "60"),
+    "registryUnusedImageMinutes": (None, "60"),
     "registryServiceRepository": ("knative-lambda-builder-stg", "team/service"),
     "registryUpstream": ("", ""),
     "registryUpstreamSecretArn": ("", UPSTREAM_SECRET),

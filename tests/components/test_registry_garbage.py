@@ -105,14 +105,17 @@ def configure(**keys):
     return container, settings.variables()["REGISTRY_UNUSED_IMAGE_MINUTES"]
 
 
-def test_only_stacks_with_their_own_registry_delete_images():
+def test_only_the_in_cluster_registry_deletes_by_age_by_default():
     on_aws = PlatformSettings.parse({"environment": "dev", "awsAccountId": "123456789012"})
-    assert on_aws.variables()["REGISTRY_UNUSED_IMAGE_MINUTES"] == "1440"
+    assert on_aws.variables()["REGISTRY_UNUSED_IMAGE_MINUTES"] == ""
     assert configure()[1] == "1440"
+    for key in ("registryAddress", "registryPushAddress"):
+        external = PlatformSettings.parse({"environment": "dev", "stores": "cluster", key: "registry.test"})
+        assert external.variables()["REGISTRY_UNUSED_IMAGE_MINUTES"] == ""
     container, minutes = configure(registryUnusedImageMinutes="0")
-    assert ("command" in container, minutes) == (False, "")
+    assert ("command" in container, minutes) == (False, "0")
     assert configure(registryUnusedImageMinutes="60")[1] == "60"
-    assert configure(registryUnusedImageMinutes="60", registryAddress="registry.test")[1] == ""
+    assert configure(registryUnusedImageMinutes="60", registryAddress="registry.test")[1] == "60"
 
 
 @pytest.mark.parametrize("key", ["registryRepository", "registryServiceRepository"])

@@ -28,6 +28,11 @@ QUEUE, FUNCTION = ("rabbitmq.com/v1beta1", "Queue"), ("serving.knative.dev/v1", 
 BROKER, RABBITMQ = ("eventing.knative.dev/v1", "Broker"), ("rabbitmq.com/v1beta1", "RabbitmqCluster")
 GATEWAY_LABELS = {"app": "3scale-kourier-gateway"}
 POLICY_PROBE_PATH = "/api/v1/namespaces/own/configmaps/knative-lambda-network-policies"
+IPV6 = {
+    "/api/v1/namespaces/default/services/kubernetes": {
+        "spec": {"clusterIP": "fd12::1", "ports": [{"port": 443}]}
+    }
+}
 EKS = "https://0123ABCD.gr7.eu-west-1.eks.amazonaws.com"
 
 
@@ -211,6 +216,14 @@ BOTH, REFRESH = [EVENTS, SERVICE], "python -m engine up --refresh"
     (check_policies, cluster(), [SERVICE], "note: enforcement is not known yet…"),
     (check_policies, cluster(seen="enforced"), [SERVICE], "ok: enforced…"),
     (check_policies, cluster(seen="ignored"), [SERVICE], "note: not enforced…"),
+    (
+        check_policies,
+        cluster(build="-eks-1", seen="enforced", **IPV6),
+        [SERVICE],
+        "note: not enforced for IPv4…",
+    ),
+    (check_policies, cluster(build="-eks-1", seen="enforced"), [SERVICE], "ok: enforced…"),
+    (check_policies, cluster(seen="enforced", **IPV6), [SERVICE], "ok: enforced…"),
     (
         check_encryption,
         api_server("--encryption-provider-config=/e"),

@@ -1,10 +1,11 @@
 """Tests the checks of expiry and free space, and what a stack tells the control plane and its operator."""
 
+from automation.functions.environment_status import EnvironmentObservations, environment_conditions
 from automation.retention.ownership import OWNER_KEY
 from components.manifests.service import NAME
 from components.manifests.stores import STORAGE, StoresArgs, volume_claim
 from components.settings import PlatformSettings
-from doctor.retention import check_expiry, check_free_space, check_ownership
+from doctor.retention import check_expiry, check_free_space, check_image_count, check_ownership
 from local.emulator.objectstore import ObjectStore
 from service.config.settings import read
 from tests.automation.tables import cases
@@ -42,6 +43,24 @@ def test_expiry_is_opt_in_only_for_existing_external_storage(keys, deletes, expe
     }
     settings = read(variables | required).automation
     assert (settings.storage.expiry, settings.has_cluster_storage) == (deletes, "stores" in keys)
+
+
+@cases(
+    ("49999", "ok: the ECR repository has 49,999 images…"),
+    (
+        "50000",
+        "note: …50,000 images; by default, builds fail at 100,000 → set or lower registryUnusedImageMinutes…",
+    ),
+    ("", ""),
+)
+def test_repository_is_noted_long_before_it_is_full(count, expected):
+    live = cluster(
+        **{"/api/v1/namespaces/own/configmaps/knative-lambda-image-count": {"data": {"last": count}}}
+    )
+    deployment = make_deployment({}) | {"kind": "Deployment"}
+    assert format_findings(check_image_count(live, [deployment])) == Like(expected)
+    conditions = environment_conditions(EnvironmentObservations(image_count=int(count or 0)))
+    assert ("registryUnusedImageMinutes" in str(conditions)) == expected.startswith("note")
 
 
 @cases(

@@ -15,7 +15,7 @@ from doctor import tenant_isolation
 from local.emulator.objectstore import ObjectStore
 from tests.automation.conftest import CODE, World
 from tests.components.netpol import network_args
-from tests.doctor.test_checks import cluster, format_findings, make_object
+from tests.doctor.test_checks import IPV6, cluster, format_findings, make_object
 from tests.emulator.objectstore.conftest import serving
 from tests.kn_lambda.cli_helpers import Like
 
@@ -43,6 +43,9 @@ def test_reports_whether_tenants_are_isolated():
     assert check(ON) == check(ON, ON) == "ok: on"
     assert check(ON, ON, seen="") == Like("note: on, but it is not known whether…")
     assert check(ON, ON, seen="ignored") == Like("note: not effective: … → install a network plugin…")
+    assert check(ON, ON, seen="enforced", build="-eks-1", **IPV6) == Like(
+        "note: not effective: …must also use IPv4…"
+    )
 
 
 def test_reports_credentials_that_builds_still_share():

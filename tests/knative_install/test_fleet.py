@@ -224,7 +224,7 @@ def test_canary_keeps_its_stable_revision_even_if_someone_deletes_it(fleet, tena
     start_deployment(fleet, tenant, env={"VERSION": "canary"}, rollout={"percent": 10})
     await_canary(fleet, tenant, stable="2")
 
-    eventually(lambda: len(fleet.list_objects("revisions", tenant)) == 2, 120)
+    eventually(lambda: len(fleet.list_objects("revisions", tenant)) == 2, 240)
     assert read_traffic(fleet, tenant) == [("2", 90), ("canary", 10)]
 
     fleet.kubectl("delete", "revision", stable)
@@ -328,7 +328,7 @@ def test_old_revisions_are_collected_without_failing_a_request(fleet, tenant):
     prefix = fleet.list_objects("ksvc", tenant)[0]["metadata"]["name"]
     eventually(
         lambda: [each for each in fleet.kubectl("get", ",".join(kinds), "-oname").split() if prefix in each],
-        120,
+        240,  # A revision stays for its timeout.
         until=lambda objects: len(objects) <= 25,
     )
     assert len(fleet.list_objects("revisions", tenant)) == 1

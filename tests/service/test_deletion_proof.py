@@ -6,15 +6,18 @@ from pathlib import Path
 
 import pytest
 
+from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.functions import serialization
 from automation.metering.meter import UsageMeter
 from automation.outbox.sinks import CircuitBreaker, GuardedSink
 from automation.retention.ownership import OWNER_KEY, BucketOwnership
+from automation.settings import AutomationSettings
 from components import naming
 from components.settings.approval_rules import GateSettings
 from kn_lambda.errors import Exit
 from tests.automation.outbox_harness import NEVER_OPEN, RecordingSink
+from tests.automation.retention.test_image_cleanup import name_tag
 from tests.automation.tables import cases
 from tests.service.clients import error_text
 from tests.service.test_tenant_management import Platform
@@ -215,6 +218,24 @@ async def test_resuming_does_not_create_a_deleted_tenant(fields, state, make):
 
     assert (await world.put_tenant(**fields)).status_code == (409 if state == "deleted" else 200)
     assert await world.settle() == state
+
+
+@pytest.mark.parametrize("is_down", [False, True])
+async def test_dry_run_lists_the_images(is_down, world, terminal, monkeypatch):
+    def list_tags():
+        if is_down:
+            raise DependencyUnavailable("the registry is down")
+        return dict.fromkeys([*own, name_tag("acme-2"), "keep"])
+
+    own = sorted([name_tag("acme"), name_tag("acme..test")])
+    monkeypatch.setattr(AutomationSettings, "deletes_images", True)
+    monkeypatch.setattr(world.automation.deps.images, "list_tags", list_tags)
+
+    report = (await world.api.delete("/tenants/acme?dry_run=true")).json()
+    _, _, err = await (await terminal(world))("tenant", "delete", "acme", "--dry-run")
+
+    assert report["images"] == (None if is_down else own)
+    assert ("images: unknown" if is_down else f"image to delete: {own[0]}") in err
 
 
 async def test_remains_name_the_path_of_private_images(make):

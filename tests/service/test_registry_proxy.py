@@ -7,8 +7,8 @@ from functools import partial
 
 import pytest
 
-from automation.adapters.registry_client import RawManifest, RegistryAccessDenied
-from automation.errors import DependencyUnavailable
+from automation.adapters.registry_client import RawManifest
+from automation.errors import DependencyUnavailable, RegistryAccessDenied
 from components.manifests.registry_proxy import ProxyRules
 from monitor.kaniko import pushed_digest
 from service.registry_proxy import __main__ as program

@@ -81,7 +81,7 @@ VARIABLES = [
     ("REGISTRY_PUSH_ADDRESS", "registry_options.push_address", "", "registry.images.svc:5000", None),
     ("REGISTRY_INSECURE", "registry_options.insecure", False, True, "maybe"),
     ("REGISTRY_INSECURE_HOSTS", "registry_options.insecure_hosts", (), ("mirror.test:5000",), "a.test/b"),
-    ("REGISTRY_UNUSED_IMAGE_MINUTES", "registry_options.unused_image_minutes", 0, 60, "-1"),
+    ("REGISTRY_UNUSED_IMAGE_MINUTES", "registry_options.unused_image_minutes", None, 60, "-1"),
     ("REGISTRY_LOGIN_FILE", "registry_login_file", None, Path("/run/config.json"), None),
     ("BUILD_START_GRACE_SECONDS", "build.start_grace_seconds", 300, 90, None),
     ("BUILD_REQUESTS_MILLICORES", "build.requests_millicores", 500, 100, None),

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from local.emulator.apiserver.errors import ApiError
 from local.emulator.apiserver.kinds import CONFIGURATION, KSERVICE, REVISION, ROUTE, Kind
 from local.emulator.apiserver.store import Store
-from local.emulator.objects import Json, condition, is_terminating, is_true, key, label
+from local.emulator.objects import Json, condition, is_terminating, is_true, key, label, timestamp
 from local.emulator.serving.manifests import (
     GENERATION_LABEL,
     ROUTING_STATE_LABEL,
@@ -169,7 +169,8 @@ class ServiceController:
             if state != label(revision, ROUTING_STATE_LABEL) and (
                 name in routed or (is_resolved and not self._has_requests(*key(revision)))
             ):
-                change = {"metadata": {"labels": {ROUTING_STATE_LABEL: state}}}
+                annotations = {f"{ROUTING_STATE_LABEL}Modified": timestamp()}
+                change = {"metadata": {"labels": {ROUTING_STATE_LABEL: state}, "annotations": annotations}}
                 with contextlib.suppress(ApiError):  # it was deleted concurrently
                     revisions[name] = self._store.patch(REVISION, *key(revision), change)
 

@@ -6,6 +6,8 @@ import itertools
 import json
 
 import pytest
+from botocore.client import BaseClient
+from botocore.exceptions import ClientError
 
 from automation.adapters import ecr
 from automation.assembly.tasks import create_image_cleanup
@@ -15,7 +17,7 @@ from components import naming
 from components.settings.registry import RegistrySettings
 from tests.automation.adapters.test_ecr import DENIED, REGISTRY, address, between, cloud
 from tests.automation.conftest import World
-from tests.automation.retention.test_image_cleanup import CleanupWorld, Workloads
+from tests.automation.retention.test_image_cleanup import CleanupWorld, Workloads, name_tag
 from tests.support.image_registry import MANIFEST
 
 __all__ = ["address", "between", "cloud"]
@@ -49,11 +51,6 @@ class EcrWorld(CleanupWorld):
 @pytest.fixture
 def world(make_world, cloud):
     return make_world(EcrWorld, cloud=cloud)
-
-
-def name_tag(tenant_id, function="parser"):
-    name = naming.function_name(tenant_id, function)
-    return naming.image_uri("r", "r", tenant_id, name, "0123abcd", isolated=True).rpartition(":")[2]
 
 
 async def test_deletes_only_unused_builds(world):
@@ -104,3 +101,34 @@ async def test_denied_listing_is_no_empty_repository(between, world):
         world.run_pass()
 
     assert list(world.objects.keys("builds/own-images/")) == recorded != []
+
+
+async def test_denied_deletion_fails_nothing(world, monkeypatch):
+    digest = world.build_and_remove()
+    call = BaseClient._make_api_call
+
+    def deny(client, operation, parameters):
+        if operation == "BatchDeleteImage":
+            raise ClientError({"Error": {"Code": "AccessDeniedException"}}, operation)
+        return call(client, operation, parameters)
+
+    monkeypatch.setattr(BaseClient, "_make_api_call", deny)
+    assert (world.clean(), world.list_digests()) == (0, {digest})
+
+
+def test_archived_images_have_tags_and_do_not_count(closed, world, monkeypatch):
+    def describe(client, operation, parameters):  # moto has no archive
+        status = parameters.get("filter", {}).get("imageStatus", "ACTIVE")
+        images = {"ACTIVE": {"imageDigest": "a"}, "ARCHIVED": {"imageDigest": "b", "imageTags": ["keep"]}}
+        return {"imageDetails": [image for key, image in images.items() if status in (key, "ANY")]}
+
+    monkeypatch.setattr(BaseClient, "_make_api_call", describe)
+    registry = closed(ecr.create(world.settings))
+    assert (registry.list_tags(), registry.count_images()) == ({"keep": ("b", ())}, 1)
+
+
+def test_count_is_stored_for_the_doctor(closed, world):
+    world.push("a")
+    world.push("b")
+    count = world.connect(images=closed(ecr.create(world.settings))).image_count
+    assert (count.run_once(), count.count, world.turns["image-count"].position().last) == (2, 2, "2")

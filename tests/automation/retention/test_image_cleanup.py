@@ -1,18 +1,24 @@
 """Deletion of unused images, with the real Distribution registry."""
 
+import contextlib
+import gzip
 import itertools
 import json
 from dataclasses import replace
 
 import pytest
+import urllib3
 
 from automation.adapters.registries import OciRegistry
+from automation.adapters.registry_client import Repository
 from automation.assembly import assemble
 from automation.assembly.tasks import create_image_cleanup
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId, StageRevision
 from automation.functions import serialization
 from automation.functions.revisions import HISTORY_LIMIT
+from automation.quotas.tenant_records import State
+from components import naming
 from components.settings.approval_rules import GateSettings
 from components.settings.registry import RegistrySettings
 from components.settings.scan import ScanSettings
@@ -63,6 +69,10 @@ class CleanupWorld(World):
         self.clock.forward(hours=25)
         self.cleanup.run_once()
         return digest
+
+    def delete_tenant(self, tenant):
+        records = json.dumps({tenant: {"state": State.DELETED}}).encode()
+        self.objects.put(naming.TENANTS, gzip.compress(records), "application/json")
 
     def run_pass(self, minutes=0, should_stop=lambda: False):
         self.clock.forward(minutes=minutes)
@@ -275,9 +285,73 @@ async def test_deletes_nothing_after_an_incomplete_pass(world):
     assert world.has(digest)
 
 
-@pytest.mark.parametrize(("minutes", "intervals"), [(0, []), (1, [60]), (1440, [3600])])
-async def test_task_runs_only_with_a_grace_period(minutes, intervals, make_world):
-    world = make_world(registry_options=RegistrySettings(unused_image_minutes=minutes))
+def name_tag(tenant_id, function="parser"):
+    name = naming.function_name(tenant_id, function)
+    return naming.image_uri("r", "r", tenant_id, name, "0123abcd", isolated=True).rpartition(":")[2]
+
+
+@pytest.fixture
+def by_default(make_world, registry):
+    return make_world(CleanupWorld, registry=registry, minutes=None)
+
+
+async def test_default_deletes_only_the_images_of_deleted_tenants(by_default, registry):
+    world = by_default
+    world.reconfigure(registry_options=replace(world.settings.registry_options, unused_image_minutes=60))
+    promoted = world.build_and_remove()
+    world.run_pass()  # Its grace period has begun, as under the default of earlier releases.
+    world.reconfigure(registry_options=replace(world.settings.registry_options, unused_image_minutes=None))
+    gone, tagged, running = (world.push(name_tag("acme", name)) for name in "abc")
+    repository = registry.repository(world.settings.repository)
+    repository.push_raw_manifest("keep", repository.raw_manifest(tagged).body, MANIFEST)
+    world.workloads.append({"image": world.name(running)})
+    world.delete_tenant("acme")
+
+    assert (world.run_pass(), world.run_pass(1439), world.run_pass(1), world.run_pass(1440)) == (0, 0, 1, 0)
+    assert [world.has(digest) for digest in (gone, tagged, running, promoted)] == [False, True, True, True]
+
+
+async def test_default_reads_no_manifest_without_images_of_deleted_tenants(by_default, monkeypatch):
+    by_default.push(name_tag("globex"))
+    monkeypatch.setattr(OciRegistry, "list_tags", fail)
+    by_default.delete_tenant("acme")
+    assert by_default.run_pass() == 0
+
+    monkeypatch.setattr(OciRegistry, "list_tag_names", fail)
+    by_default.objects.delete(naming.TENANTS)
+    assert by_default.run_pass() == 0
+
+
+@pytest.mark.parametrize("status", [400, 403, 405, 412])
+async def test_refused_deletion_fails_nothing(status, by_default, monkeypatch):
+    world, send, refused = by_default, Repository._send, []
+    protected, other = sorted(world.push(name_tag("acme", name)) for name in "ab")
+    world.delete_tenant("acme")
+
+    def refuse(self, method, url, *arguments, **options):
+        if method == "DELETE" and protected in url:
+            refused.append(url)
+            return urllib3.HTTPResponse(b"refused", status=status)
+        return send(self, method, url, *arguments, **options)
+
+    monkeypatch.setattr(Repository, "_send", refuse)
+    with contextlib.closing(OciRegistry(world.settings)) as images:
+        cleanup, counts = create_image_cleanup(world.connect(images=images, workloads=world.workloads)), []
+        for days in (0, 1, 6, 1):
+            world.clock.forward(days=days)
+            counts.append(cleanup.run_once())
+
+    assert (counts, world.has(protected), world.has(other), len(refused)) == ([0, 1, 0, 0], True, False, 1)
+
+
+@pytest.mark.parametrize(
+    ("environment", "minutes", "intervals"),
+    [("local", None, []), ("dev", None, [21600]), ("dev", 0, []), ("dev", 1, [60]), ("dev", 1440, [3600])],
+)
+async def test_task_runs_unless_all_images_are_kept(environment, minutes, intervals, make_world):
+    world = make_world(
+        environment=environment, registry_options=RegistrySettings(unused_image_minutes=minutes)
+    )
     world.begun.append(automation := assemble(world.connect(workloads=Workloads())))
 
     assert [

@@ -1,5 +1,6 @@
 """A Revision is deleted only if it is the control plane's, and nothing needs it."""
 
+import datetime
 from dataclasses import replace
 
 import pytest
@@ -11,6 +12,8 @@ from automation.rollouts.revision_cleanup import RevisionCleanup
 from components.manifests.function import NUMBER
 from components.manifests.metadata import function_labels
 from tests.automation import factories
+
+UNROUTED_AT = "serving.knative.dev/routingStateModified"
 
 
 class World:
@@ -27,7 +30,11 @@ class World:
             "serving.knative.dev/serviceUID": "uid",
             "serving.knative.dev/service": state.function.name,
         }
-        self.revisions = {name: {"name": name, "labels": labels} for name in ("r1", "r2")}
+        annotations = {UNROUTED_AT: factories.NOW.strftime("%Y-%m-%dT%H:%M:%SZ")}
+        self.revisions = {
+            name: {"name": name, "labels": labels, "annotations": {**annotations}} for name in ("r1", "r2")
+        }
+        self.seconds = 91
         self.metadata = {"uid": "uid", "generation": 3, "annotations": {NUMBER: "3"}}
         self.spec, self.reads = {}, []
         self.status = {
@@ -35,10 +42,14 @@ class World:
             "latestCreatedRevisionName": "r3",
             "latestReadyRevisionName": "r3",
         }
-        self.cleanup = RevisionCleanup(self, self.find_state)
+        self.cleanup = RevisionCleanup(
+            self, self.find_state, lambda: factories.NOW + datetime.timedelta(seconds=self.seconds)
+        )
 
     def list_unrouted_revisions(self):
-        return [{"metadata": metadata} for metadata in self.revisions.values()]
+        return [
+            {"metadata": metadata, "spec": {"timeoutSeconds": 90}} for metadata in self.revisions.values()
+        ]
 
     def service(self, function):
         self.reads.append("service")
@@ -102,8 +113,19 @@ def test_keeps_the_revision_of_durable_runs(world):
     assert world.list_remaining() == ["r1"]
 
 
+def test_keeps_a_revision_while_a_request_may_wait_for_it(world):
+    world.seconds = 90
+    assert (world.list_remaining(), world.reads) == (["r1", "r2"], [])
+
+
+@pytest.mark.parametrize("annotations", [None, {}, {UNROUTED_AT: "soon"}, {UNROUTED_AT: "2020-01-01"}])
+def test_keeps_a_revision_that_lost_its_route_at_an_unknown_time(world, annotations):
+    world.revisions["r1"]["annotations"] = annotations
+    assert world.list_remaining() == ["r1"]
+
+
 def test_keeps_what_an_operator_preserves(world):
-    world.revisions["r1"]["annotations"] = {"serving.knative.dev/no-gc": "true"}
+    world.revisions["r1"]["annotations"] |= {"serving.knative.dev/no-gc": "true"}
     assert world.list_remaining() == ["r1"]
 
 

@@ -8,6 +8,7 @@ from unittest.mock import DEFAULT, MagicMock
 
 import pytest
 
+from automation.adapters.kubernetes.api_server import KubernetesApiServer
 from automation.invocations.process_exits import ProcessExits
 from automation.repair.topology_retries import TopologyRetries
 from automation.runs.record import FAILED, FAILURE_RESPONSE, SUCCEEDED, Entry, TriggeringEvent
@@ -46,12 +47,32 @@ async def test_hanging_dependency_does_not_block_others():
 )
 def test_detects_network_policy_enforcement(ports, seconds, seen, monkeypatch):
     cursor, connect = MemoryScanCursor(), MagicMock(side_effect=ports.values())
-    check = NetworkPolicyCheck("http://rabbitmq.test:15672", cursor, Clock())
+    check = NetworkPolicyCheck("http://rabbitmq.test:15672", cursor, Clock(), lambda: False)
     monkeypatch.setattr(socket, "create_connection", connect)
     time.sleep(seconds)
     assert (check.run_once(), cursor.position().last) == (bool(seen), seen)
     assert [call.args[0] for call in connect.call_args_list] == [("rabbitmq.test", port) for port in ports]
     assert check.next_interval() == {"": 10, "ignored": 60, "enforced": None}[seen]
+
+
+def test_ipv6_cluster_on_eks_ignores_policies_without_a_probe(monkeypatch):
+    cursor = MemoryScanCursor()
+    monkeypatch.setattr(socket, "create_connection", connect := MagicMock())
+    check = NetworkPolicyCheck("http://rabbitmq.test:15672", cursor, Clock(), lambda: True)
+    assert (check.run_once(), cursor.position().last, connect.called) == (1, "ignored", False)
+
+
+@cases(
+    ("https://[fd12::1]:443", "v1.35.2-eks-f69f56f", True),
+    ("https://10.100.0.1:443", "v1.35.2-eks-f69f56f", False),
+    ("https://[fd12::1]:443", "v1.35.2", False),
+)
+def test_recognizes_an_ipv6_cluster_on_eks(url, version, expected, monkeypatch):
+    client = MagicMock(
+        **{"connection.url": url, "get.side_effect": {"/version": {"gitVersion": version}}.get}
+    )
+    monkeypatch.setattr("automation.adapters.kubernetes.client.Client", lambda _: client)
+    assert KubernetesApiServer(MagicMock()).is_ipv6_eks() is expected
 
 
 @cases(

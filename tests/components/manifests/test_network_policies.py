@@ -328,6 +328,7 @@ def test_consumer_replaces_broker_dispatchers_and_sources():
 def test_internet_is_exactly_the_complement_of_private_networks():
     rule = network_policies(network_args(**https("internet")))["functions"]["spec"]["egress"][0]
     private = "10.0.0.0/8 100.64.0.0/10 169.254.0.0/16 172.16.0.0/12 192.168.0.0/16 fc00::/7 fe80::/10"
+    private += " 198.18.0.0/15 240.0.0.0/4"
     ranges = [
         *map(ipaddress.ip_network, [*private.split(), *(peer["ipBlock"]["cidr"] for peer in rule["to"])])
     ]

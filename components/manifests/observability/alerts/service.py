@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from components.manifests import stores
+from components.manifests.ecr_lifecycle import WARNING_IMAGES
 from components.manifests.observability.alert import CRITICAL, Alert, as_list
 from components.manifests.observability.alerts import delivery
 from components.manifests.observability.promql import (
@@ -187,6 +188,14 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         lasts="5m",
         summary="The volume of the {{ $labels.persistentvolumeclaim }} has only "
         "{{ $value | humanizePercentage }} of its bytes or inodes free.",
+        command="kn-lambda doctor",
+    )
+    yield Alert(
+        name="ImageRepositoryFilling",
+        when=f"max({scope.service('knative_lambda_repository_images')}) >= {WARNING_IMAGES}",
+        lasts="5m",
+        summary="The ECR repository of functions has {{ $value }} images. Set registryUnusedImageMinutes "
+        "before builds fail at its quota.",
         command="kn-lambda doctor",
     )
     # Without these external metrics, other alerts could never fire.

@@ -190,6 +190,12 @@
     knative_lambda_durable_overdue_runs{$service}: (0|2)x20
   at: 5m
   fires: ["2 durable runs are overdue and have not resumed."]
+- alert: ImageRepositoryFilling
+  case: the repository reaches half of ECR's quota
+  series:
+    knative_lambda_repository_images{$service}: (49999|50000)x20
+  at: 5m
+  fires: ["The ECR repository of functions has 50000 images. Set registryUnusedImageMinutes before builds fail at its quota."]
 - alert: StoreVolumeFilling
   case: the registry runs out of bytes
   series:

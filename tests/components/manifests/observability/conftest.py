@@ -30,6 +30,7 @@ from service.observability.collectors import (
     durable_run_metrics,
     failing_function_metrics,
     gate_metrics,
+    image_metrics,
     outbox_metrics,
     periodic_task_metrics,
     quota_metrics,
@@ -87,6 +88,7 @@ def application(automation: Recorder) -> Starlette:
         CallbackCollector(gate_metrics, lambda: dict.fromkeys(("parked", "approved", "expired"), 0))
     )
     metrics.registry.register(CallbackCollector(durable_run_metrics, lambda: DurableMetrics({"begun": 0}, 0)))
+    metrics.registry.register(CallbackCollector(image_metrics, lambda: 0))
     metrics.registry.register(CallbackCollector(drift_metrics, lambda: dict.fromkeys(OUTCOMES, 0)))
     metrics.registry.register(
         CallbackCollector(periodic_task_metrics, lambda: [PeriodicTask("logs", lambda ended: 0, 1)])
