@@ -1,6 +1,8 @@
 """Starts the in-cluster storage with synchronous writes, and reports the free space on its volume.
 
 Without `--fsync`, versitygw never flushes a file, so a node's crash would leave confirmed objects empty.
+With its default lock files, it would not start on a full volume. It therefore locks objects only within its
+process, and the script locks the folder, so that a new pod waits for one that is still terminating.
 
 S3 has no request for free space, and the kubelet measures only some kinds of volumes. The container therefore
 writes the figures to a file, which the control plane reads as an object.
@@ -24,12 +26,13 @@ BYTES_PER_INODE: Final = 16_384
 _SCRIPT: Final = f"""\
 root=$1 gib=$2 report={REPORT_BUCKET}/{REPORT_KEY} && shift 2
 mkdir -p "$root" && cd "$root" && mkdir -p "$@" || exit
+exec 9<. && flock 9
 while true; do
   mkdir -p {REPORT_BUCKET} && stat -f -c "$gib %S %b %a %c %d" . >$report.new && [ -s $report.new ] &&
     mv $report.new $report || rm -f $report
   sleep {REPORT_SECONDS}
 done &
-exec versitygw --quiet --keep-alive posix --fsync "$root"
+exec versitygw --quiet --keep-alive posix --fsync --object-lock-mode local "$root"
 """
 
 

@@ -191,6 +191,14 @@ def test_confirmed_writes_survive_a_crash_of_the_node(volume, address, tmp_path,
 
 
 @with_real_storage
+def test_second_server_waits_for_the_volume(volume, address):
+    with run_gateway(volume / "buckets", address):
+        probe = subprocess.run(["flock", "--nonblock", volume / "buckets", "true"], check=False)
+
+    assert probe.returncode == 1
+
+
+@with_real_storage
 async def test_flood_does_not_stop_a_rollback(on_disk):
     world, serve = on_disk
     volume, rounds_without_room = world.parts.volume, 0
