@@ -117,10 +117,11 @@ class ImageCleanup:
         """Return whether a pass may delete any. Often, the credentials allow only pulls."""
         if self._refused_at and self._clock() - self._refused_at < _PAUSE_AFTER_REFUSAL:
             return False
-        tenants = self._list_deleted_tenants()
-        with self._tolerate_refusal():
-            return bool(tenants and naming.select_image_tags(self._registry.list_tag_names(), tenants))
-        return False
+        found = set[str]()
+        if tenants := self._list_deleted_tenants():
+            with self._tolerate_refusal():
+                found = naming.select_image_tags(self._registry.list_tag_names(), tenants)
+        return bool(found)
 
     def _list_deleted_tenants(self) -> list[str]:
         self._tenants.reload()
