@@ -11,6 +11,7 @@ a restored deletion deletes no secret.
 import datetime
 import logging
 from collections.abc import Callable, Collection
+from functools import partial
 from itertools import takewhile
 from typing import Final
 
@@ -66,6 +67,8 @@ class DeletedData:
     def after(self, old: FunctionState, new: FunctionState, event: Event | None) -> None:
         """Follow a deletion, the creation of a function in its place, and that function's first start."""
         function, system = new.function, self._deps.system
+        with Isolated("failed to mark the secrets of a deleted function", kl_function=str(function)):
+            self._mark_secrets(old, new)
         with Isolated("failed to delete the data of a deleted function", kl_function=str(function)):
             if new.deleted_at and new.deleted_secrets and not old.is_gone:
                 versions = " ".join(new.deleted_secrets).encode()
@@ -100,6 +103,18 @@ class DeletedData:
             with Isolated("failed to delete the data of a deleted function", kl_function=name):
                 self._finish(key, self._deps.state(FunctionId(*name.split("/"))), should_stop)
         return len(keys)
+
+    def _mark_secrets(self, old: FunctionState, new: FunctionState) -> None:
+        """Keep the values that cannot be deleted from a successor, until a rollback."""
+        if new.deleted_at and not old.is_gone:
+            edit = partial(secret_values.mark_left, deletion=int(new.deleted_at.timestamp()))
+        elif old.deleted_at and not (new.deleted_at or _is_replaced(old, new)) and new.deployment:
+            edit = partial(secret_values.unmark_left, deletion=int(old.deleted_at.timestamp()))
+        else:
+            return
+        data = self._deps.secret_storage.read(secret_name_of(new.function))
+        if edit(data) != data:
+            self._secrets.update_blocking(new.function, edit)
 
     def _finish(self, key: str, state: FunctionState, should_stop: ShouldStop) -> None:
         objects, since = self._deps.objects, state.history_since

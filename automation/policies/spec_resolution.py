@@ -72,7 +72,8 @@ def _choose_sources(event: FunctionRestart, deps: Dependencies) -> tuple[tuple[s
         deps.secret_owners.require_for_function(function, dry_run=True)
     except InvalidEvent:  # The Secret of that name is another function's.
         return ()
-    own_keys = secret_values.omit_versions(deps.secret_storage.read(own), state.ended_secrets)
+    own_data = deps.secret_storage.read(own)
+    own_keys = own_data.keys() - secret_values.select_ended(own_data, state.ended_secrets)
     shared_keys = deps.secret_storage.read(shared)
     stored = [key for key in keys if key in own_keys or key in shared_keys]
     return tuple(choose_secrets(str(function), stored, own_keys).items())
@@ -125,16 +126,23 @@ def _list_own_keys(event: FunctionDeploy) -> set[str]:
     return {variable.key for variable in admission.list_secret_variables(event) if variable.secret == own}
 
 
+def _may_inherit(event: FunctionDeploy, state: FunctionState) -> bool:
+    """Return whether a deployment newly references a key that a deleted function may have left."""
+    own = secret_name_of(event.function)
+    in_use = {variable.key for variable in state.configuration.secrets if variable.secret == own}
+    return bool(_list_own_keys(event) - in_use)
+
+
 def _resolve_secrets(event: FunctionDeploy, state: FunctionState, deps: Dependencies) -> FunctionDeploy:
     function, keys = event.function, _list_unresolved_keys(event)
-    if not (keys or (state.ended_secrets and _list_own_keys(event))):
+    if not (keys or _may_inherit(event, state)):
         return event
     deps.secret_owners.require_for_function(function, dry_run=True)
     own, shared = (
         deps.secret_storage.read(secret_name_of(owner))
         for owner in (function, shared_owner(function.third_party_id))
     )
-    ended = secret_values.select_keys(own, state.ended_secrets)
+    ended = secret_values.select_ended(own, state.ended_secrets)
     if needed := [
         key for key in ended if key in _list_own_keys(event) or (key in keys and key not in shared)
     ]:

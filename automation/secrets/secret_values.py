@@ -5,7 +5,8 @@ name can collide with. Each function below is therefore one atomic write of the 
 No value ever leaves the Secret.
 
 In a function's own Secret, the digest of a value stays after its change. It proves that the platform has
-stored the value. Its name is the value's version, which differs for each write, even of the same value.
+stored the value. Its name is the value's version, which differs for each write, even of the same value. A
+value without one gets a mark when its function is deleted, which only keeps it from a successor.
 """
 
 import hashlib
@@ -28,6 +29,8 @@ _DIGEST: Final = "digest"
 _RESTORED: Final = "restored"
 """The time at which the previous value was restored. It stays until the key is written again."""
 _ROLES: Final = (_NEXT, _PREVIOUS, _DIGEST, _RESTORED)
+_LEFT: Final = "plan-left-"
+"""Starts the change of a mark, which is otherwise a digest."""
 _SHARED: Final = b"\0"
 """The previous value of a key that has replaced a shared one. No real value has this byte."""
 VERSIONED_KEY: Final = re.compile(r"pulumi\.(?P<variable>.+)\.(?P<number>[0-9]+)")
@@ -74,6 +77,14 @@ def choose_versions(data: Data, values: Data) -> dict[str, str]:
 
 def list_versions(data: Data) -> dict[str, str]:
     """Return the keys by their versions, for the current values that the platform has stored."""
+    return {name: key for name, key in _list_digests(data).items() if not _is_mark(name)}
+
+
+def _is_mark(name: str) -> bool:
+    return name.startswith(f"{_DIGEST}.{_LEFT}")
+
+
+def _list_digests(data: Data) -> dict[str, str]:
     return {
         name: parts[2]
         for name, digest in data.items()
@@ -88,15 +99,30 @@ def select_keys(data: Data, versions: Collection[str]) -> list[str]:
     return sorted({*current.values()} - {key for version, key in current.items() if version not in versions})
 
 
+def select_ended(data: Data, versions: Collection[str]) -> list[str]:
+    """Return the keys that a new function must not use: those of `select_keys`, and the marked ones."""
+    digests = _list_digests(data)
+    current = {key for name, key in digests.items() if not (name in versions or _is_mark(name))}
+    return sorted({*digests.values()} - current)
+
+
+def mark_left(data: Data, deletion: int) -> Data:
+    """Mark the values that the platform has not stored, as left by the deletion with this number."""
+    known = {*_list_digests(data).values(), *_find(data, _NEXT), *_find(data, _PREVIOUS)}
+    keys = [key for key in user_keys(data) if key not in known]
+    marks = {f"{_DIGEST}.{_LEFT}{deletion}.{key}": _digest(data[key]) for key in keys}
+    return {**_without(data, (_DIGEST,), keys=keys), **marks}
+
+
+def unmark_left(data: Data, deletion: int) -> Data:
+    """Undo `mark_left`."""
+    return _without(data, (_DIGEST,), change=f"{_LEFT}{deletion}")
+
+
 def select_others(names: Iterable[str], keys: Collection[str]) -> list[str]:
     """Return the names in a Secret without some keys and their versions, for a write from outside."""
     others = _without(dict.fromkeys(names, b""), (_DIGEST,), keys=keys)
     return [name for name in others if name not in keys]
-
-
-def omit_versions(data: Data, versions: Collection[str]) -> Data:
-    """Return a Secret's content without the keys of `select_keys`."""
-    return write(data, dict.fromkeys(select_keys(data, versions)))
 
 
 def write(data: Data, values: Mapping[str, bytes | None], change: str = "") -> Data:

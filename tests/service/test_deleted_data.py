@@ -179,6 +179,20 @@ async def test_deletion_without_proof_deletes_no_secret(world, origin, is_create
     assert (world.stored, world.list_failures()) == ({"URL": "testnet"}, set())
 
 
+@pytest.mark.parametrize("hours", [0, 25])
+async def test_value_that_the_platform_has_not_stored_stays_but_is_not_inherited(world, hours):
+    world.secret_storage.values[OWN, "ADDED"] = b"by hand"
+    world.create("ADDED")
+    world.remove()
+    world.wait(hours=hours)
+
+    with pytest.raises(InvalidEvent, match="ADDED belongs to a deleted function"):
+        world.create("ADDED")
+    assert world.stored["ADDED"] == "by hand"
+    world.secret_storage.values[OWN, "ADDED"] = b"for the new one"
+    world.create("ADDED")
+
+
 async def test_plan_names_the_secrets(world):
     world.secret_storage.values[OWN, "ADDED"] = b"by hand"
     world.create("URL", "ADDED")
@@ -263,3 +277,11 @@ async def test_each_function_has_exactly_its_own_data(world, seed):
                 world.wait(hours=25)
                 ended, ended_failures = {}, set()
         assert (world.stored, world.list_failures()) == (ended | own, failures | ended_failures), step
+
+
+async def test_rollback_gives_a_function_its_marked_values_back(world):
+    world.secret_storage.values[OWN, "ADDED"] = b"by hand"
+    world.remove()
+    world.restore()
+    world.create("URL", "ADDED")
+    assert world.used == {"URL": "testnet", "ADDED": "by hand"}
