@@ -3,6 +3,7 @@
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
+from weakref import WeakValueDictionary
 
 from automation.durable.invocation_slots import InvocationSlots
 from automation.durable.journal import Journal, Timer
@@ -58,6 +59,7 @@ class RunCache:
         self._now = system.time
         self._runs: dict[str, CachedRun] = {}
         self._lock = system.lock()
+        self._reading = WeakValueDictionary[str, Lock]()
 
     def get(self, run: str) -> CachedRun | None:
         """Return a run if it is cached, without reading its journal."""
@@ -87,10 +89,17 @@ class RunCache:
             if fresh:
                 self._refresh(cached)
             return cached
-        execution = self._journal.read(run) if run.isalnum() else None
-        if execution is None:
-            raise not_found_error()
-        return self.add(execution, replaces=cached)
+        with self._lock:
+            reading = self._reading.setdefault(run, self._system.lock())
+        with reading:  # A large run must not be in memory once for each thread that asks for it.
+            if (current := self._runs.get(run)) and current is not cached:
+                if fresh:
+                    self._refresh(current)
+                return current
+            execution = self._journal.read(run) if run.isalnum() else None
+            if execution is None:
+                raise not_found_error()
+            return self.add(execution, replaces=cached)
 
     def load_for_token(self, run: str, token: str) -> CachedRun:
         """Return a run for a handler whose token another replica may have issued."""

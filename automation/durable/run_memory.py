@@ -13,8 +13,10 @@ TENANT_BYTES: Final = 64 * 2**20
 TOTAL_BYTES: Final = 256 * 2**20
 SMALL_TENANT_BYTES: Final = 4 * 2**20
 """A tenant with no more than this never waits for other tenants."""
+_ADMITTED_LOAD: Final = 0.5
+"""Leaves room to grow, because a run that has waited is read again."""
 _SILENT_SECONDS: Final = 60.0
-"""How long another replica's invocation counts after its last checkpoint here."""
+"""How long a woken run counts, or another replica's invocation after its last checkpoint here."""
 
 
 class _Use(NamedTuple):
@@ -30,6 +32,7 @@ class RunMemory:
         self._system = system
         self._lock = system.lock()
         self._in_flight: dict[str, _Use] = {}
+        """By invocation, or by run while a woken one is being read."""
         self._waiting: dict[str, _Use] = {}
         """By run, in arrival order."""
 
@@ -38,15 +41,16 @@ class RunMemory:
         return run in self._waiting
 
     def is_counted(self, execution: Execution) -> bool:
-        """Return whether a run's invocation counts as in flight."""
-        return execution.call is not None and execution.call.id in self._in_flight
+        """Return whether a run counts as in flight."""
+        return (execution.call.id if execution.call else execution.id) in self._in_flight
 
     def admit(self, call: str, execution: Execution) -> bool:
         """Count a new invocation, or return False and let its run wait."""
         use = _Use(execution.tenant, execution.size)
         with self._lock:
             self._in_flight.pop(call, None)
-            if _measure_load(use, [*self._in_flight.values()]) > 1:
+            was_woken = self._in_flight.pop(execution.id, None)
+            if not was_woken and _measure_load(use, [*self._in_flight.values()]) > _ADMITTED_LOAD:
                 self._waiting[execution.id] = use
                 return False
             self._in_flight[call] = use
@@ -63,6 +67,11 @@ class RunMemory:
             self._in_flight[call] = use._replace(expires_at=expires_at)
         return _measure_load(use, others, before.size)
 
+    def wait(self, execution: Execution) -> None:
+        """Let a run wait that has had to make room."""
+        with self._lock:
+            self._waiting[execution.id] = _Use(execution.tenant, execution.size)
+
     def release(self, call: str = "") -> list[str]:
         """Stop counting an invocation and the silent ones. Return the waiting runs that fit now."""
         now, woken = self._system.monotonic(), []
@@ -70,12 +79,12 @@ class RunMemory:
             self._in_flight = {
                 name: use for name, use in self._in_flight.items() if name != call and use.expires_at > now
             }
-            uses, full = [*self._in_flight.values()], set[str]()
+            full = set[str]()
             for run, use in list(self._waiting.items()):
-                if use.tenant in full or _measure_load(use, uses) > 1:
+                if use.tenant in full or _measure_load(use, [*self._in_flight.values()]) > _ADMITTED_LOAD:
                     full.add(use.tenant)
                 else:
-                    uses.append(self._waiting.pop(run))
+                    self._in_flight[run] = self._waiting.pop(run)._replace(expires_at=now + _SILENT_SECONDS)
                     woken.append(run)
         return woken
 

@@ -392,7 +392,7 @@ def test_runs_wait_while_their_tenant_exceeds_its_memory(replica, goes_on, monke
 @cases(
     # The sizes in flight in MiB, by tenant; the size of acme's next run; whether it is admitted.
     ({"acme": [99]}, 1, True),
-    ({"acme": [30, 30]}, 99, True),
+    ({"acme": [15, 15]}, 99, True),
     ({"acme": [99, 60]}, 5, False),
     ({"a": [99, 60], "b": [99, 60], "c": [60]}, 5, False),
     ({"a": [99, 60], "b": [99, 60], "c": [60]}, 3, True),
