@@ -3,7 +3,7 @@
 import asyncio
 from typing import Any
 
-from automation.consumer.amqp_connection import AmqpConnection
+from automation.dead_letters.amqp_connection import AmqpConnection
 from automation.events.amqp_message import AmqpMessage
 from components.manifests.amqp_variables import Server
 

@@ -15,7 +15,6 @@ from typing import Any, Final
 from pamqp import commands
 
 from automation.consumer import messages
-from automation.consumer.amqp_connection import AmqpConnection, QueueFull
 from automation.consumer.backlog_ledger import OrderedReport
 from automation.consumer.backlog_readers import BacklogReaders
 from automation.consumer.backlogs import DIRECTORY_HEADER, decode_backlogs
@@ -27,6 +26,7 @@ from automation.consumer.ordered_readers import OrderedReaders
 from automation.consumer.outcome_deliveries import Backend
 from automation.consumer.received import MessageTasks, Received
 from automation.consumer.replica import Replica
+from automation.dead_letters.amqp_connection import AmqpConnection
 from automation.events.amqp_message import AmqpMessage
 from automation.functions.waiting_outcomes import WaitingOutcomes
 
@@ -198,9 +198,9 @@ class Dispatcher:
             await self._announce(failures, self._queues.failed_callbacks)
 
     async def _announce(self, body: bytes, exchange: str) -> None:
-        with contextlib.suppress(OSError, QueueFull):  # The next check repeats it.
+        with contextlib.suppress(OSError):  # The next check repeats it.
             async with asyncio.timeout(REPLICA_CHECK_SECONDS):
-                await self._replica.publisher.publish(messages.notice_message(body), exchange)
+                await self._replica.announce(messages.notice_message(body), exchange)
 
     async def _check_replicas(self, connection: AmqpConnection) -> None:
         readers = await self._count_consumers(connection, self._queues.readers)

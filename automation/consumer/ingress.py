@@ -5,7 +5,6 @@ import contextlib
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from automation.consumer.amqp_connection import PublishingBlocked, QueueFull
 from automation.consumer.attempts import BATCH_BYTES
 from automation.consumer.backlogs import Subscriber
 from automation.consumer.delivery import Deliveries
@@ -13,6 +12,7 @@ from automation.consumer.messages import mark_missed, to_amqp_message
 from automation.consumer.replica import Replica
 from automation.consumer.routes import FUNCTION
 from automation.consumer.subscriptions import build_starts
+from automation.dead_letters.amqp_connection import PublishingBlocked, QueueFull
 from automation.errors import DependencyUnavailable, InvalidEvent, OutcomesFull, Saturated
 from automation.events.function_ids import TENANT_ATTRIBUTE, tenant_of
 from automation.events.http_event import HttpEvent

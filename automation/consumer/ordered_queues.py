@@ -11,11 +11,11 @@ from dataclasses import replace
 from typing import Final
 
 from automation.consumer import messages
-from automation.consumer.amqp_connection import QueueFull, Unroutable
 from automation.consumer.backlog_ledger import OrderedReport
 from automation.consumer.backlogs import Backlog, Subscriber, encode_directory
 from automation.consumer.ordered_failures import Head
 from automation.consumer.replica import Replica
+from automation.dead_letters.amqp_connection import QueueFull, Unroutable
 from automation.events.amqp_message import AmqpMessage
 from automation.functions.backlog import Blocker
 from kn_common.expiring_cache import ExpiringCache

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from pamqp import commands
 
-from automation.consumer.amqp_connection import AmqpConnection
+from automation.dead_letters.amqp_connection import AmqpConnection
 from components.manifests.rabbitmq_topology import (
     ORDERED_EVENTS,
     REPLICAS_INFIX,

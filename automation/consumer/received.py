@@ -7,9 +7,9 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from automation.consumer import messages
-from automation.consumer.amqp_connection import AmqpConnection
 from automation.consumer.outbox import Outbox
 from automation.consumer.routes import Destination, Routes
+from automation.dead_letters.amqp_connection import AmqpConnection
 from automation.dead_letters.model import ROUTE_HEADER
 from automation.events.amqp_message import AmqpMessage
 

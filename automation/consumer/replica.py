@@ -1,5 +1,6 @@
 """What all parts of one consumer process share."""
 
+from contextlib import suppress
 from typing import Final
 
 from automation.consumer.backlogs import Backlogs
@@ -7,7 +8,9 @@ from automation.consumer.config import DeliveryMetrics, DispatcherConfig
 from automation.consumer.connection_pool import ConnectionPool
 from automation.consumer.outcome_retries import OutcomeRetries
 from automation.consumer.queues import Queues
+from automation.dead_letters.amqp_connection import QueueFull
 from automation.dead_letters.shares import DeadLetterShares
+from automation.events.amqp_message import AmqpMessage
 from automation.functions.waiting_outcomes import FULL_SHARE
 from components.manifests.amqp_variables import Server
 from kn_common.system import REAL, System
@@ -36,6 +39,14 @@ class Replica:
         """Whether no replica of 0.7.0 ran at the last check. It knows neither stored data nor order."""
         self.shares = DeadLetterShares(system)
         self.outcomes = OutcomeRetries(config, self.backlogs, self.shares.outcome_purges, system)
+
+    async def announce(self, notice: AmqpMessage, exchange: str) -> None:
+        """Publish a notice to all replicas. Raises OSError.
+
+        The queues of a replica whose RabbitMQ node is lost reject every notice. The others still get it.
+        """
+        with suppress(QueueFull):
+            await self.publisher.publish(notice, exchange)
 
     async def close(self) -> None:
         """Close the connections."""

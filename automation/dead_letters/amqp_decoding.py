@@ -1,4 +1,4 @@
-"""Lets aio-pika receive messages whose properties pamqp cannot decode.
+"""Receives messages whose properties pamqp cannot decode.
 
 RabbitMQ stores any bytes in a property, such as a timestamp in microseconds or a name that is not UTF-8, and
 keeps them when it dead-letters the message. pamqp then raises an error that closes the connection, before the
@@ -6,13 +6,19 @@ message can be acknowledged. aio-pika has no hook for this, so `install` wraps p
 """
 
 import contextlib
+import datetime
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 import pamqp.frame
 from pamqp import commands, decode, header
 from pamqp.exceptions import UnmarshalingException
+
+from automation.dead_letters import amqp_frames
+from automation.dead_letters.causes import last_death
+from automation.events.amqp_message import AmqpMessage
 
 _ERRORS: Final = (UnmarshalingException, ValueError, ArithmeticError, OSError, RecursionError)
 _FRAME_START: Final = struct.Struct(">BHI")
@@ -21,6 +27,7 @@ _HEADER_FRAME: Final = 2
 _HEADER_START: Final = struct.Struct(">4xQH")
 """Body size and property flags."""
 _DELIVER: Final = struct.pack(">I", commands.Basic.Deliver.index)
+_GET_OK: Final = struct.pack(">I", commands.Basic.GetOk.index)
 _FIXED_SIZES: Final = {"octet": 1, "timestamp": 8}
 _VALUE_SIZES: Final = {
     code: size
@@ -37,6 +44,33 @@ def install() -> None:
     pamqp.frame.unmarshal = _unmarshal
 
 
+def decode_dead_letter(routing_key: str, payload: bytes, body: bytes) -> AmqpMessage:
+    """Like `decode_message`, but keep every readable header, and the bytes of those that are not text."""
+    with contextlib.suppress(ValueError):
+        message = amqp_frames.decode_message(routing_key, payload, body)
+        if not any(isinstance(value, str) and "\ufffd" in value for value in message.headers.values()):
+            return message if message.timestamp else replace(message, timestamp=_died_at(message.headers))
+    return to_message(routing_key, _read_content_header(payload).properties, body)
+
+
+def to_message(routing_key: str, properties: commands.Basic.Properties, body: bytes) -> AmqpMessage:
+    """Return a dead letter. Its time is that of the sink, or else that of RabbitMQ's `x-death`."""
+    headers: dict[str, Any] = dict(properties.headers or {})
+    return AmqpMessage(
+        routing_key=routing_key,
+        message_id=properties.message_id,
+        content_type=properties.content_type,
+        headers=headers,
+        body=body,
+        timestamp=properties.timestamp or _died_at(headers),
+    )
+
+
+def _died_at(headers: Mapping[str, Any]) -> datetime.datetime | None:
+    time = last_death(headers).get("time")
+    return time if isinstance(time, datetime.datetime) else None
+
+
 def _unmarshal(data_in: bytes) -> tuple[int, int, pamqp.frame.FrameTypes]:
     try:
         return _unmarshal_strictly(data_in)
@@ -47,6 +81,9 @@ def _unmarshal(data_in: bytes) -> tuple[int, int, pamqp.frame.FrameTypes]:
             return length, channel, _read_content_header(payload)
         if payload.startswith(_DELIVER):
             return length, channel, _read_delivery(payload)
+        if payload.startswith(_GET_OK):
+            tag, count = decode.long_long_int(payload[len(_GET_OK) :])[1], int.from_bytes(payload[-4:])
+            return length, channel, commands.Basic.GetOk(tag, routing_key="", message_count=count)
         raise
 
 

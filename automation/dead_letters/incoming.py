@@ -11,7 +11,7 @@ from typing import Final
 
 import aiormq.abc
 
-from automation.dead_letters.rabbitmq import message_of
+from automation.dead_letters.amqp_decoding import to_message
 from automation.dead_letters.rabbitmq_connections import AMQP_ERRORS, connect, open_query_channel
 from automation.errors import DependencyUnavailable
 from automation.events.amqp_message import AmqpMessage
@@ -46,7 +46,8 @@ async def _consume(channel: aiormq.abc.AbstractChannel, queue: str, receive: _Re
     await channel.basic_qos(prefetch_count=1)
     await channel.basic_consume(queue, deliveries.put)
     while delivery := await deliveries.get():
-        message, tag = message_of(delivery), delivery.delivery_tag or 0
+        message = to_message(delivery.routing_key or "", delivery.header.properties, delivery.body)
+        tag = delivery.delivery_tag or 0
         try:
             await receive(_to_http_headers(message), message.body)
         except DependencyUnavailable:

@@ -124,7 +124,7 @@ class FolderSession:
         selected = []
         for path, message in read_dead_letters(self._settings, self._queue_kind).items():
             match visitor(message):
-                case Visit.HOLD:
+                case Visit.HOLD | Visit.MARK:
                     selected.append(SelectedMessage(message=message, receipt=path))
                 case Visit.DELETE:
                     path.unlink(missing_ok=True)

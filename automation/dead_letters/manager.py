@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field
 from itertools import accumulate, compress, takewhile
-from typing import Any, Final, Protocol
+from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import FairSemaphore
@@ -30,6 +30,7 @@ from automation.dead_letters.stores import (
     QueueSessions,
     ReplayRejected,
     ReplayTargetFull,
+    SearchUnfinished,
     SelectedMessage,
     Visit,
 )
@@ -67,6 +68,9 @@ The margin covers the longest interval between scheduled replays, a full queue, 
 """
 _EXPIRED: Final = "the dead letter expired before its automatic replay"
 _PURGED: Final = "the dead letter was purged before its automatic replay"
+
+_Item = TypeVar("_Item")
+_Predicate = Callable[[AmqpMessage, DeadLetterInfo], bool]
 
 logger = logging.getLogger(__name__)
 
@@ -168,8 +172,20 @@ class CauseSummary:
         return {"count": self.count, "oldest": oldest, "newest": newest, **names}
 
 
+class _Removal(NamedTuple):
+    """A dead letter to delete, with its run if it has one, and the outcome that replaces it."""
+
+    selected: SelectedMessage
+    run_id: str
+    outcome: AmqpMessage | None
+
+
 class DeadLetterManager:
-    """Manages dead letters. Only one call at a time has access to them, across all processes."""
+    """Manages dead letters. Only one call at a time has access to them, across all processes.
+
+    A request that runs out of time reports what it has found as incomplete. If that is nothing, it raises
+    SearchUnfinished, so an empty result always means that nothing matches.
+    """
 
     def __init__(
         self,
@@ -244,6 +260,7 @@ class DeadLetterManager:
 
         async with self._sessions.open(queue_kind) as session:
             _, complete = await session.scan(collect)
+        _require_result(bool(page), complete)
         return {
             "letters": [json.loads(entry) for _, entry in page],
             "count": len(page),
@@ -257,9 +274,10 @@ class DeadLetterManager:
     ) -> dict[str, Any] | None:
         """Return one dead letter with its body as JSON, or None if it does not exist."""
         async with self._sessions.open(queue_kind) as session:
-            selected, _ = await session.scan(
+            selected, complete = await session.scan(
                 self._select_matching(Query(wanted={"letter": letter_id}, tenant=tenant, count=1))
             )
+        _require_result(bool(selected), complete)
         if not selected:
             return None
         message = selected[0].message
@@ -274,20 +292,25 @@ class DeadLetterManager:
         """
         visitor = self._select_matching(query)
         report = await self._replay(queue_kind, visitor, admit, force=force, once=bool(query.ids))
+        _require_result(not report.is_empty, report.complete)
         if query.tenant and report.stopped:  # The reason counts the events of all tenants.
             report.stopped = "the target queue cannot accept events now"
         return report
 
     async def purge(self, queue_kind: DeadLetterQueue, query: Query) -> dict[str, Any]:
         """Permanently delete the matching dead letters, and return their number and their runs."""
+        now = self._system.now()
         async with self._sessions.open(queue_kind) as session:
-            selected, complete = await session.scan(self._select_matching(query))
+            removals, complete = await self._find_removals(
+                session, lambda message, stored: query.selects(message, stored, now), query.count, _PURGED
+            )
             # A purge is the remedy for full queues, so it must not depend on room for the outcomes.
-            for message in await self._remove(session, selected, _PURGED):
+            for message in await self._remove(session, removals):
                 await session.delete(message)
-            self._metrics.count_purge(len(selected))
-        calls = filter(None, (self._describe(purged.message).call for purged in selected))
-        return {"purged": len(selected), "complete": complete, "run_ids": [call["run_id"] for call in calls]}
+            self._metrics.count_purge(len(removals))
+        _require_result(bool(removals), complete)
+        run_ids = [removal.run_id for removal in removals if removal.run_id]
+        return {"purged": len(removals), "complete": complete, "run_ids": run_ids}
 
     async def purge_backlog(self, function: str, queues: Sequence[str]) -> dict[str, Any]:
         """Permanently delete a function's overflow and the events in its queues, and return their numbers.
@@ -308,6 +331,7 @@ class DeadLetterManager:
             _, complete = await session.scan(delete)
             self._metrics.count_purge(overflow_count)
             counts = [await session.purge_backlog(queue) for queue in queues]
+        _require_result(bool(overflow_count), complete)
         return {"queued": sum(counts), "overflow": overflow_count, "complete": complete}
 
     async def purge_queue(self, queue: str) -> int:
@@ -392,33 +416,54 @@ class DeadLetterManager:
 
     async def _expire_batch(self, now: datetime.datetime) -> bool:
         """Replace expired dead letters with their final outcomes. Return whether another batch may follow."""
-        visitor = self._select(lambda _, stored: self._is_expired(stored, now), DEAD_LETTERS["max-length"])
         async with self._sessions.open(DeadLetterQueue.WAITING) as session:
-            selected, complete = await session.scan(visitor)
-            remaining = await self._remove(session, selected, _EXPIRED)
-        return not complete and len(remaining) < len(selected)
+            removals, complete = await self._find_removals(
+                session, lambda _, stored: self._is_expired(stored, now), DEAD_LETTERS["max-length"], _EXPIRED
+            )
+            remaining = await self._remove(session, removals)
+        return not complete and len(remaining) < len(removals)
 
-    async def _remove(
-        self, session: QueueSession, selected: Sequence[SelectedMessage], reason: str
-    ) -> Sequence[SelectedMessage]:
+    async def _find_removals(
+        self, session: QueueSession, predicate: _Predicate, count: int, reason: str
+    ) -> tuple[Sequence[_Removal], bool]:
+        """Like `scan`. It keeps outcomes instead of bodies, so that large events need no further passes."""
+        found, size = builtins.list[tuple[str, AmqpMessage | None]](), 0
+
+        def visit(message: AmqpMessage) -> Visit:
+            nonlocal size
+            if len(found) >= count or size > MAX_SELECTED_BYTES:
+                return Visit.STOP
+            if not predicate(message, stored := self._describe(message)):
+                return Visit.PASS
+            outcome = None
+            if self._awaits_outcome(stored):
+                outcome = build_final_outcome(message, stored, reason, self._system.now())
+                size += self._describe(outcome).memory_bytes
+            size += stored.memory_bytes - stored.size_bytes
+            found.append((call["run_id"] if (call := stored.call) else "", outcome))
+            return Visit.MARK
+
+        selected, complete = await session.scan(visit)
+        return [_Removal(held, *fields) for held, fields in zip(selected, found, strict=True)], complete
+
+    async def _remove(self, session: QueueSession, removals: Sequence[_Removal]) -> Sequence[SelectedMessage]:
         """Delete dead letters, after any final outcome. Return those whose outcome was rejected."""
         remaining = []
 
-        async def remove(held: SelectedMessage) -> None:
-            if not self._awaits_outcome(stored := self._describe(held.message)):
-                return await session.delete(held)
+        async def remove(removal: _Removal) -> None:
+            if not removal.outcome:
+                return await session.delete(removal.selected)
             try:
-                await session.replay(
-                    held, build_final_outcome(held.message, stored, reason, self._system.now())
-                )
+                await session.replay(removal.selected, removal.outcome)
             except ReplayRejected:
-                remaining.append(held)
+                remaining.append(removal.selected)
 
         await session.target()  # It selects the queue for the outcomes.
-        for batch in self._split_into_batches(selected):
+        sizes = [len(removal.outcome.body) if removal.outcome else 0 for removal in removals]
+        for batch in _split_into_batches(removals, sizes):
             await asyncio.gather(*map(remove, batch))
         if remaining:
-            logger.warning("failed to publish %d final outcomes: %s", len(remaining), reason)
+            logger.warning("failed to publish the final outcomes of %d dead letters", len(remaining))
         return remaining
 
     def _awaits_outcome(self, stored: DeadLetterInfo) -> bool:
@@ -447,16 +492,9 @@ class DeadLetterManager:
     async def _replay_concurrently(
         self, session: QueueSession, selected: Sequence[SelectedMessage], admit: Admit, report: ReplayReport
     ) -> None:
-        for batch in takewhile(lambda _: not report.stopped, self._split_into_batches(selected)):
-            await asyncio.gather(*(self._replay_one(session, held, admit, report) for held in batch))
-
-    def _split_into_batches(self, selected: Sequence[SelectedMessage]) -> Iterator[Sequence[SelectedMessage]]:
         sizes = [self._describe(held.message).memory_bytes for held in selected]
-        while selected:
-            totals = accumulate(sizes[:_CONCURRENT_REPLAYS])
-            count = max(1, sum(total <= _CONCURRENT_BYTES for total in totals))
-            yield selected[:count]
-            selected, sizes = selected[count:], sizes[count:]
+        for batch in takewhile(lambda _: not report.stopped, _split_into_batches(selected, sizes)):
+            await asyncio.gather(*(self._replay_one(session, held, admit, report) for held in batch))
 
     async def _replay(
         self,
@@ -537,9 +575,7 @@ class DeadLetterManager:
         now = self._system.now()
         return self._select(lambda message, stored: query.selects(message, stored, now), query.count)
 
-    def _select(
-        self, predicate: Callable[[AmqpMessage, DeadLetterInfo], bool], count: int
-    ) -> Callable[[AmqpMessage], Visit]:
+    def _select(self, predicate: _Predicate, count: int) -> Callable[[AmqpMessage], Visit]:
         """Return a visitor that selects up to `count` matching dead letters, within the memory limit."""
         selected_count = size = 0
 
@@ -558,6 +594,19 @@ class DeadLetterManager:
         return describe(
             message, most_replays=self._policy.most_replays, has_consumer=self._policy.has_consumer
         )
+
+
+def _require_result(has_match: bool, is_complete: bool) -> None:
+    if not (has_match or is_complete):
+        raise SearchUnfinished
+
+
+def _split_into_batches(items: Sequence[_Item], sizes: Sequence[int]) -> Iterator[Sequence[_Item]]:
+    while items:
+        totals = accumulate(sizes[:_CONCURRENT_REPLAYS])
+        count = max(1, sum(total <= _CONCURRENT_BYTES for total in totals))
+        yield items[:count]
+        items, sizes = items[count:], sizes[count:]
 
 
 def _sort_key(stored: DeadLetterInfo) -> str:

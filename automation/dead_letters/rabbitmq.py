@@ -3,29 +3,20 @@
 Dead letters are stored with publisher confirms. The connection's user has no other permissions. One
 connection and one channel are opened on first use, and again after an error. Credentials are read from
 their files for each connection, so that they can be rotated. Each session that scans a queue has its own
-connection.
-
-AMQP cannot browse a queue: a message is delivered, and requeued unless it is acknowledged. Messages of a
-quorum queue keep their order if they are requeued one by one. After a connection closes, or after one
-`nack` for all, they return in any order. Each requeue increments the delivery count, so its limit is a
-million.
+connections.
 
 Other consumers do not see delivered messages. An exclusive queue is the lock that admits one process at a
 time, and RabbitMQ deletes it with its owner's connection. Without the lock, two processes would each see
 some of the dead letters, but none would be lost.
-
-One consumer with the maximum prefetch reads 20,000 dead letters of 2 KB in 1.8 seconds. `basic.get` took 17
-seconds for 10,000. A separate index would be faster still, but could disagree with the queue.
 """
 
 import asyncio
-import datetime
 import gc
 import struct
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 import aio_pika
 import aiormq.abc
@@ -34,7 +25,7 @@ from aio_pika.exceptions import DeliveryError, PublishError
 from aiormq.exceptions import ChannelLockedResource, ChannelNotFoundEntity
 
 from automation.dead_letters import amqp_decoding
-from automation.dead_letters.causes import last_death
+from automation.dead_letters.amqp_connection import AmqpConnection
 from automation.dead_letters.rabbitmq_connections import (
     AMQP_ERRORS,
     CONFIRM_TIMEOUT_SECONDS,
@@ -43,6 +34,7 @@ from automation.dead_letters.rabbitmq_connections import (
     open_channel,
     open_query_channel,
 )
+from automation.dead_letters.rabbitmq_reader import QueueReader
 from automation.dead_letters.stores import (
     DeadLetterQueue,
     DeadLetterQueueFull,
@@ -65,14 +57,10 @@ LOCK_SUFFIX: Final = ".desk"
 """Suffix that is appended to the exchange name to form the name of the lock."""
 LOCK_SECONDS: Final = 8.0
 """Maximum wait for the lock."""
-SCAN_TIMEOUT_SECONDS: Final = 15.0
-"""Timeout for scanning a queue. It is enough for tens of thousands of dead letters."""
+SCAN_TIMEOUT_SECONDS: Final = 20.0
+"""Time for the lock and the scan of a queue. The control plane waits 28 seconds for the response."""
 BACKGROUND_SCAN_SECONDS: Final = 90.0
-"""The same if no client waits. Counts and replays must get past one tenant's dead letters on a slow node."""
-IDLE_TIMEOUT_SECONDS: Final = 2.0
-"""Time to wait for the next message before assuming that no more will arrive."""
-_MAX_PREFETCH: Final = 65_535
-"""Prefetch count. This is AMQP's maximum, and exceeds the queue's capacity."""
+"""The same if no user waits. Counts, replays and deletions must get through a full queue on a slow node."""
 _RETRY_SECONDS: Final = 0.2
 _TURN_SECONDS: Final = 2.5 * _RETRY_SECONDS
 """A session that takes longer leaves the lock to the waiters for this long."""
@@ -120,6 +108,8 @@ class RabbitmqDeadLetterStore:
         try:
             async with asyncio.timeout(CONFIRM_TIMEOUT_SECONDS):
                 await self._shares_connection.publish(aio_pika.Message(body), exchange, "", mandatory=False)
+        except DeliveryError:
+            pass  # The queue of a consumer on a lost node rejects it. The other consumers have it.
         except AMQP_ERRORS as error:
             await self._shares_connection.disconnect()
             if not isinstance(error, ChannelNotFoundEntity):  # The first consumer creates the exchange.
@@ -212,6 +202,7 @@ class RabbitmqSessions:
     async def open(self, place: DeadLetterQueue) -> AsyncIterator[QueueSession]:
         queue = self._settings.poison_queue if place is DeadLetterQueue.POISON else self._settings.queue
         clock = asyncio.get_running_loop().time
+        deadline = clock() + self._scan_seconds
         await asyncio.sleep(max(0, self._next_turn_at - clock()))
         try:
             connection = await connect(self._settings.server)
@@ -220,9 +211,11 @@ class RabbitmqSessions:
         try:
             await self._lock(connection)
             locked_at = clock()
-            session = RabbitmqSession(connection, self._settings, queue, self._scan_seconds)
-            yield session
-            await session.requeue_remaining()
+            session = RabbitmqSession(connection, self._settings, queue, deadline - locked_at)
+            try:
+                yield session
+            finally:
+                await session.requeue_remaining()
             if clock() - locked_at > _TURN_SECONDS:
                 self._next_turn_at = clock() + _TURN_SECONDS
         except AMQP_ERRORS as error:
@@ -262,26 +255,16 @@ class RabbitmqSession:
         self._connection = connection
         self._settings = settings
         self._queue = queue
-        self._consume_channel: AbstractChannel | None = None
-        self._consumer_tag = ""
+        self._reader: QueueReader | None = None
         self._publish_channel: AbstractChannel | None = None
         self._query_channel: aiormq.abc.AbstractChannel | None = None
         self._opening = asyncio.Lock()
-        self._unacknowledged: set[int] = set()
 
     async def scan(self, visitor: Callable[[AmqpMessage], Visit]) -> tuple[list[SelectedMessage], bool]:
-        self._consume_channel = await open_channel(self._connection)
-        await self._consume_channel.set_qos(prefetch_count=_MAX_PREFETCH)
-        queue = await self._consume_channel.get_queue(self._queue, ensure=True)
-        queue_scan = _QueueScan(visitor, queue.declaration_result.message_count or 0)
-        channel = await self._channel()  # aio-pika's own messages reject properties that RabbitMQ allows.
-        consumer = await channel.basic_consume(self._queue, queue_scan.on_message)
-        self._consumer_tag = consumer.consumer_tag or ""
-        await queue_scan.wait(self._scan_seconds)
-        self._unacknowledged = queue_scan.delivery_tags
-        for deleted in queue_scan.deleted_tags:
-            await self._acknowledge(deleted)
-        return queue_scan.selected, queue_scan.complete
+        connection = await AmqpConnection.open(self._settings.server, amqp_decoding.decode_dead_letter)
+        self._reader = QueueReader(connection, self._queue, visitor)
+        is_complete = await self._reader.read(self._scan_seconds)
+        return self._reader.selected, is_complete
 
     async def target(self) -> ReplayTarget:
         """See QueueSession."""
@@ -317,11 +300,8 @@ class RabbitmqSession:
 
     async def delete(self, selected: SelectedMessage) -> None:
         """Acknowledge a dead letter."""
-        await self._acknowledge(selected.receipt)
-
-    async def _acknowledge(self, tag: int) -> None:
-        await (await self._channel()).basic_ack(tag)
-        self._unacknowledged.discard(tag)
+        assert self._reader, "only a scan selects dead letters"
+        self._reader.acknowledge(selected.receipt)
 
     async def purge_backlog(self, queue: str) -> int:
         """See QueueSession. The consumer deletes a function's queue when it is no longer needed."""
@@ -335,85 +315,6 @@ class RabbitmqSession:
         return 0
 
     async def requeue_remaining(self) -> None:
-        """Requeue the dead letters that were not removed, in their original order."""
-        if self._consume_channel is None:
-            return
-        channel = await self._channel()
-        # While a quorum queue is busy, RabbitMQ holds back acknowledgements. It sends them when the consumer
-        # is cancelled, but drops them when the channel closes (rabbitmq-server#10327). So cancel only now.
-        await channel.basic_cancel(self._consumer_tag)
-        for tag in sorted(self._unacknowledged):
-            await channel.basic_nack(tag, requeue=True)
-        await self._consume_channel.close()
-
-    async def _channel(self) -> aiormq.abc.AbstractChannel:
-        assert self._consume_channel is not None, (
-            "the channel must be open while a dead letter is unacknowledged"
-        )
-        return await self._consume_channel.get_underlay_channel()
-
-
-class _QueueScan:
-    """One pass through a queue: the consumer's callback, and the condition that ends it."""
-
-    def __init__(self, visitor: Callable[[AmqpMessage], Visit], expected: int) -> None:
-        self.selected: list[SelectedMessage] = []
-        self.delivery_tags: set[int] = set()
-        """Delivery tags of all messages. Only the selected messages stay in memory."""
-        self.deleted_tags: list[int] = []
-        self.complete = True
-        self._visitor = visitor
-        self._remaining = expected
-        self._done = asyncio.Event()
-        self._received = asyncio.Event()
-        if expected == 0:
-            self._done.set()
-
-    async def on_message(self, incoming: aiormq.abc.DeliveredMessage) -> None:
-        """Process one delivery."""
-        tag = incoming.delivery_tag or 0
-        self.delivery_tags.add(tag)
-        self._remaining -= 1
-        self._received.set()
-        decision = Visit.PASS if self._done.is_set() else self._visitor(message_of(incoming))
-        if decision is Visit.HOLD:
-            self.selected.append(SelectedMessage(message=message_of(incoming), receipt=tag))
-        if decision is Visit.DELETE:
-            self.deleted_tags.append(tag)
-        if decision is Visit.STOP:
-            self.complete = False
-        if decision is Visit.STOP or self._remaining <= 0:
-            self._done.set()
-
-    async def wait(self, seconds: float) -> None:
-        """Return when all expected messages were read, the visitor stops, or the timeout expires."""
-        try:
-            async with asyncio.timeout(seconds):
-                while not self._done.is_set():
-                    self._received.clear()
-                    async with asyncio.timeout(IDLE_TIMEOUT_SECONDS):
-                        await self._received.wait()
-        except TimeoutError:
-            self.complete = self._remaining <= 0
-            self._done.set()  # Later deliveries are only requeued.
-
-
-def message_of(incoming: aiormq.abc.DeliveredMessage) -> AmqpMessage:
-    """Return a delivery as a Message."""
-    properties = incoming.header.properties
-    headers: dict[str, Any] = dict(properties.headers or {})
-    return AmqpMessage(
-        routing_key=incoming.routing_key or "",
-        message_id=properties.message_id,
-        content_type=properties.content_type,
-        headers=headers,
-        body=incoming.body,
-        timestamp=_stored_at(properties.timestamp or last_death(headers).get("time")),
-    )
-
-
-def _stored_at(timestamp: Any) -> datetime.datetime | None:
-    """Return when a dead letter was stored, from the sink's timestamp or that of RabbitMQ's `x-death`."""
-    if not isinstance(timestamp, datetime.datetime):
-        return None
-    return timestamp if timestamp.tzinfo else timestamp.replace(tzinfo=datetime.UTC)
+        """Requeue the dead letters that were not removed."""
+        if self._reader:
+            await self._reader.close()

@@ -18,6 +18,15 @@ class DeadLetterStoreUnavailable(DependencyUnavailable):
     """The store is unreachable or failed. The dead letter may or may not have been stored."""
 
 
+class SearchUnfinished(DependencyUnavailable):
+    """The time for a search was over before its first match, so it is unknown whether there is one."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            "the dead-letter queue could not be searched in time; repeat the request to search the rest"
+        )
+
+
 class QueueInUse(StackBusy):
     """Another request has exclusive access to the dead-letter queue."""
 
@@ -77,6 +86,8 @@ class Visit(enum.Enum):
     """Skip it."""
     HOLD = "hold"
     """Select it, with its body."""
+    MARK = "mark"
+    """Select it, without its body."""
     DELETE = "delete"
     """Delete it permanently."""
     STOP = "stop"
@@ -106,9 +117,9 @@ class QueueSession(Protocol):
     """Exclusive access to a queue. When it ends, dead letters that were not removed are requeued."""
 
     async def scan(self, visitor: Callable[[AmqpMessage], Visit]) -> tuple[list[SelectedMessage], bool]:
-        """Read all dead letters once. Return the selected ones, and whether the scan was complete.
+        """Visit each dead letter once. Return the selected ones, and whether all were visited.
 
-        Every method raises DeadLetterStoreUnavailable.
+        The visitor or a timeout may end it early. Every method raises DeadLetterStoreUnavailable.
         """
 
     async def target(self) -> ReplayTarget:

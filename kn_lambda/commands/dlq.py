@@ -26,6 +26,8 @@ _PATH: Final = "/api/dlq"
 _MAX_BATCH: Final = 100
 """Maximum number of dead letters to list or replay in one request."""
 _MAX_PURGE_BATCH: Final = 1000
+_SHORT_ID_LENGTH: Final = 12
+_UNFINISHED: Final = "the dead-letter queue was searched only in part; run the command again for the rest"
 _EVERYTHING: Final = "all tenants and stages that the token can access"
 
 
@@ -50,7 +52,7 @@ def list_dead_letters(args: Namespace, output: Output) -> None:
             f"showing {len(letters)} of {page['total']} dead letters{_describe_scope(target)}; for all, add "
             f"--limit {page['total']}"
         )
-    if page.get("complete") is False:
+    if _is_partial(page):
         output.info("the queue was read only in part; run the command again")
     if runs:
         output.info(f"  next: kn-lambda runs show {runs[-1]}")
@@ -123,12 +125,13 @@ def replay(args: Namespace, output: Output) -> None:
         if args.plan:
             _print_dry_run(service, selection, "replayed", limit, output)
             return
+        is_counted = True
         if letter_id:
             result = service.post(
                 build_path("api", "dlq", "letters", letter_id, "replay"), _queue_parameter(args)
             )
         else:
-            request = _confirm_selection(service, selection, "replay {}", limit, args, output)
+            request, is_counted = _confirm_selection(service, selection, "replay {}", limit, args, output)
             result = _replay_batches(service, request, output)
     failed = [f"{failure['id'][:12]}: {failure['error']}" for failure in result["failures"]]
     output.result(result, "\n".join([f"{result['replayed']} replayed", *failed]))
@@ -136,6 +139,8 @@ def replay(args: Namespace, output: Output) -> None:
         output.info(f"the replay stopped early: {result['stopped']}")
     if args.is_unlimited and (failed or result["stopped"]):
         raise CommandError("some dead letters were not replayed; run the command again later", hint="dlq ls")
+    if not is_counted:
+        raise CommandError(_UNFINISHED)
 
 
 def _replay_batches(service: Service, request: Mapping[str, Any], output: Output) -> dict[str, Any]:
@@ -154,7 +159,9 @@ def _replay_batches(service: Service, request: Mapping[str, Any], output: Output
         result = service.post(f"{_PATH}/replay", {**request, **batch})
         replayed += result["replayed"]
         letters += result.get("letters", ())
-        if total <= _MAX_BATCH or replayed >= total or result["failures"] or not result["replayed"]:
+        # Large events and a long queue can end a batch early.
+        is_last = total <= _MAX_BATCH and (result["stopped"] or not _is_partial(result))
+        if is_last or replayed >= total or result["failures"] or not result["replayed"]:
             return {**result, "replayed": replayed, "letters": letters}
         output.info(f"{replayed} of {total} replayed")
 
@@ -169,9 +176,13 @@ def purge(args: Namespace, output: Output) -> None:
         if args.plan:
             _print_dry_run(service, selection, "deleted", _MAX_PURGE_BATCH, output)
             return
-        request = _confirm_selection(service, selection, "delete {}", _MAX_PURGE_BATCH, args, output)
+        request, is_counted = _confirm_selection(
+            service, selection, "delete {}", _MAX_PURGE_BATCH, args, output
+        )
         result = service.post(f"{_PATH}/purge", {"confirm": True, **request})
     output.result(result, f"{result['purged']} deleted")
+    if not (letter_id or is_counted) or (_is_partial(result) and result["purged"] < request["count"]):
+        raise CommandError(_UNFINISHED)
 
 
 def _announce_selection(service: Service, args: Namespace, output: Output) -> tuple[str, dict[str, str]]:
@@ -206,15 +217,19 @@ def _print_dry_run(
     page = service.get(f"{_PATH}/letters", count=min(limit, _MAX_PURGE_BATCH), **selection)
     _print_dead_letters(page["letters"], output)
     output.info(f"{min(limit, page['total'])} of {page['total']} dead letters would be {action}")
+    if _is_partial(page):
+        output.warn("the queue was searched only in part, so more may match")
 
 
 def _confirm_selection(
     service: Service, selection: Mapping[str, str], question: str, limit: int, args: Namespace, output: Output
-) -> dict[str, Any]:
-    """Ask the user to confirm the number of selected dead letters, and return the request."""
+) -> tuple[dict[str, Any], bool]:
+    """Ask the user to confirm the selected dead letters. Return the request, and whether all were counted."""
     counted_at = time.monotonic()
-    total = service.get(f"{_PATH}/letters", count=1, **selection)["total"]
-    count = min(total, limit)
+    page = service.get(f"{_PATH}/letters", count=limit if limit <= _MAX_PURGE_BATCH else 1, **selection)
+    count = min(total := page["total"], limit)
+    if total > count == len(page["letters"]) and (until := page["letters"][-1]["kept_at"]):
+        selection = {**selection, "until": until}  # A long queue is not read oldest first.
     if count:
         letters = "1 dead letter" if count == 1 else f"{count} dead letters"
         letters += f" with event ID {args.event}" if args.event else ""
@@ -228,7 +243,12 @@ def _confirm_selection(
         remedy = "add --all" if limit == _MAX_BATCH else "run it again"
         output.warn(f"one command handles only {count} of the {total} dead letters; {remedy} for the rest")
     # Exclude dead letters that arrived after the prompt.
-    return {**selection, "count": max(count, 1), "minAge": f"{int(time.monotonic() - counted_at)}s"}
+    request = {**selection, "count": max(count, 1), "minAge": f"{int(time.monotonic() - counted_at)}s"}
+    return request, not _is_partial(page)
+
+
+def _is_partial(response: Mapping[str, Any]) -> bool:
+    return response.get("complete") is False
 
 
 def _queue_parameter(args: Namespace) -> dict[str, str]:
@@ -294,8 +314,10 @@ def _find_letter(service: Service, args: Namespace) -> Mapping[str, Any]:
     """Return the dead letter with an ID prefix, or only the ID. Raises CommandError if it is ambiguous."""
     prefix = args.letter
     query = {"filter": f"letter={prefix}*", **_queue_parameter(args)}
-    letters = service.get(f"{_PATH}/letters", count=_MAX_BATCH, **query)["letters"]
-    matches = {letter["id"]: letter for letter in letters if letter["id"].startswith(prefix)}
+    page = service.get(f"{_PATH}/letters", count=_MAX_BATCH, **query)
+    if len(prefix) < _SHORT_ID_LENGTH and _is_partial(page):  # It may be ambiguous.
+        raise CommandError("the queue was searched only in part; use the ID that `dlq ls` shows")
+    matches = {letter["id"]: letter for letter in page["letters"] if letter["id"].startswith(prefix)}
     if len(matches) > 1:
         hint = "dlq ls --poison" if args.poison else "dlq ls"
         raise CommandError(

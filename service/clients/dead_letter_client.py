@@ -15,7 +15,7 @@ from urllib.parse import unquote, urlencode, urlsplit
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.adapters.http.dead_letters import DeadLetterClient, DeadLetterResponse
+from automation.adapters.http.dead_letters import PREFER_TO_WAIT, DeadLetterClient, DeadLetterResponse
 from automation.adapters.http.failures import describe_response
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
@@ -23,7 +23,7 @@ from automation.dead_letters.causes import GATEWAY_STATUS, SUBSCRIBER_DOWN, read
 from automation.dead_letters.display import run_of
 from automation.dead_letters.filters import MAX_COUNT
 from automation.dead_letters.redaction import redact_dead_letter
-from automation.dead_letters.stores import DeadLetterQueue
+from automation.dead_letters.stores import DeadLetterQueue, SearchUnfinished
 from automation.dead_letters.views import MAX_NAME_LENGTH, describe_body
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
 from automation.events import stored_data, untrusted_json
@@ -167,7 +167,7 @@ class DeadLetterGateway:
         session = sessions.for_forwarding(OPERATE, Holder(rights=frozenset({OPERATE}), tenant=tenant_id))
         if not (self._client and session):
             return
-        headers = {"authorization": SCHEME + session, "content-type": "application/json"}
+        headers = {"authorization": SCHEME + session, "content-type": "application/json", **PREFER_TO_WAIT}
         for queue in DeadLetterQueue:
             body = json.dumps({"place": queue, "confirm": True, "count": MAX_COUNT}).encode()
             purge = partial(self._client.forward, "POST", _PURGE, headers, body)
@@ -279,21 +279,18 @@ def _audit_entry(holder: Holder, target: str, body: bytes) -> AuditEntry:
 
 
 async def find_dead_letter(gateway: DeadLetterGateway, request: Request, run: Run) -> dict[str, Any] | None:
-    """Return a run's dead letter with its body and its `place`, or None if none is found.
+    """Return a run's dead letter with its body and its `place`, or None. Raises PlatformError.
 
     Reading the queue hides its messages from other readers, so pages that refresh automatically must not call
     this.
     """
     if run.has_event or run.kind != CALL or run.next_try_at or run.succeeded_first_try:
         return None
-    try:
-        letter_id, queue = await _find_letter_id(gateway, request, run)
-        if not letter_id:
-            return None
-        target = f"{_LETTERS}/{letter_id}?place={queue}"
-        response = await gateway.request(request, "GET", target)
-    except PlatformError:  # The run is still shown without its data.
+    letter_id, queue = await _find_letter_id(gateway, request, run)
+    if not letter_id:
         return None
+    response = await gateway.request(request, "GET", f"{_LETTERS}/{letter_id}?place={queue}")
+    _require_searched(response)
     if response.status != 200:
         return None
     dead_letter = json.loads(response.body)
@@ -313,6 +310,7 @@ async def replay(gateway: DeadLetterGateway, request: Request, run: Run) -> None
             return
         if report:
             raise DependencyUnavailable(report["stopped"] or report["failures"][0]["error"])
+        _require_searched(response)
     reason = (
         "that of a synchronous invocation is kept only if it is JSON, and small enough"
         if run.entry.event.type.endswith(".invoke.sync")
@@ -330,9 +328,18 @@ async def _find_letter_id(gateway: DeadLetterGateway, request: Request, run: Run
     for queue, expression in product(DeadLetterQueue, filters) if gateway.is_enabled else ():
         query = urlencode({"filter": expression, "count": MAX_COUNT, "place": queue}, errors="replace")
         response = await gateway.request(request, "GET", f"{_LETTERS}?{query}")
-        if response.status in (409, 429) or response.status >= 500:
-            raise DependencyUnavailable("the dead-letter queue cannot be searched right now; retry later")
-        for letter in json.loads(response.body)["letters"] if response.status == 200 else ():
+        _require_searched(response)
+        if response.status != 200:
+            continue
+        page = json.loads(response.body)
+        for letter in page["letters"]:
             if run_of(letter) in ("", run.entry.run_id):  # Other subscribers' copies have the same event.
                 return str(letter["id"]), queue
+        if not page["complete"]:
+            raise SearchUnfinished
     return "", ""
+
+
+def _require_searched(response: DeadLetterResponse) -> None:
+    if response.status in (409, 429) or response.status >= 500:
+        raise DependencyUnavailable("the dead-letter queue cannot be searched right now; retry later")

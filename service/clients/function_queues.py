@@ -9,7 +9,7 @@ import json
 from collections.abc import Sequence
 from typing import Any, Final
 
-from automation.adapters.http.dead_letters import DeadLetterClient
+from automation.adapters.http.dead_letters import PREFER_TO_WAIT, DeadLetterClient
 from automation.adapters.http.failures import describe_response
 from automation.dead_letters.stores import DeadLetterQueue
 from automation.errors import DependencyUnavailable, StackBusy
@@ -79,6 +79,8 @@ class HttpFunctionQueues:
     def _request(self, method: str, path: str, body: bytes) -> Any:
         assert self._client is not None, "callers check `is_configured`"
         headers = {"authorization": SCHEME + self._create_session(), "content-type": "application/json"}
+        if method == "POST":
+            headers |= PREFER_TO_WAIT
         response = self._client.forward(method, path, headers, body)
         if response.status != 200:
             error = StackBusy if response.status == 409 else DependencyUnavailable

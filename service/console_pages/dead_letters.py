@@ -193,6 +193,9 @@ def endpoints(console: Console) -> list[Endpoint]:
                 looked=counted_at,
                 count=len(letters),
                 total=result["total"],
+                complete=result["complete"],
+                # A long queue is not read oldest first.
+                until=(result["next"] and letters[-1]["kept_at"]) or "",
                 counts=sorted(Counter(map(_name_owner, letters)).items()),
             )
 
@@ -205,6 +208,8 @@ def endpoints(console: Console) -> list[Endpoint]:
             if key == "cause":
                 # Exclude dead letters that arrived after the confirmation page was shown.
                 selection["minAge"] = f"{_seconds_since(fields.get('looked', ''))}s"
+            if until := fields.get("until"):
+                selection["until"] = until
             if action == "purge":
                 selection["confirm"] = True
             report = await _request_dlq(console, request, "POST", f"/{action}", **selection)

@@ -166,12 +166,17 @@ def endpoints(console: Console) -> list[Endpoint]:
         # An automatic refresh would repeatedly hide the dead letters from other readers.
         reads_dead_letter = not is_recent or "data" in request.query_params
         should_search = reads_dead_letter or (is_navigation(request) and record.state == FAILED)
-        letter = await find_dead_letter(console.letters, request, record) if should_search else None
+        letter, is_searched = None, True
+        try:
+            letter = await find_dead_letter(console.letters, request, record) if should_search else None
+        except PlatformError:  # The run is still shown without its data.
+            is_searched = False
         return {
             "run": with_subject(run, letter),
             "message": message_of(run),
             "went_well": record.succeeded_first_try,
             "reads": reads_dead_letter or letter is not None or record.succeeded_first_try,
+            "is_searched": is_searched,
             "data": display.data_of(letter) if letter else run["data"],
             "throw_away": letter and dead_letters.page_url(letter["place"], "purge", letter=letter["id"]),
             "where": location_of(run),

@@ -104,7 +104,7 @@ def create_app(settings: Settings) -> Starlette:
     endpoints = [
         Endpoint("POST", "/", sink.receive),
         *health.endpoints(scrape),
-        *rest.endpoints(manager, letters, counts, shares),
+        *rest.endpoints(manager, scheduler, letters, counts, shares),
     ]
     admit = rest.create_authenticator(Sessions(Tokens(http.api_tokens_file), time.time))
     return create_application(build_routes(DEAD_LETTER_ROUTES, endpoints, admit), metrics, health, lifespan)

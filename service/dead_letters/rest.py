@@ -25,6 +25,7 @@ from urllib.parse import quote
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.adapters.http.dead_letters import PREFER_TO_WAIT
 from automation.dead_letters.counts import DeadLetterCounts
 from automation.dead_letters.filters import MAX_COUNT, Query, parse_query
 from automation.dead_letters.manager import Admit, DeadLetterManager, NotAllowed, ReplayReport
@@ -67,9 +68,16 @@ _NOT_FOUND_MESSAGE: Final = "dead letter not found in this queue; GET /api/dlq/l
 
 
 def endpoints(
-    manager: DeadLetterManager, store: DeadLetterStore, counts: DeadLetterCounts, shares: DeadLetterShares
+    manager: DeadLetterManager,
+    background: DeadLetterManager,
+    store: DeadLetterStore,
+    counts: DeadLetterCounts,
+    shares: DeadLetterShares,
 ) -> list[Endpoint]:
-    """Return the endpoints."""
+    """Return the endpoints. `background` may search for longer than `manager`."""
+
+    def select_manager(request: Request) -> DeadLetterManager:
+        return background if PREFER_TO_WAIT.items() <= dict(request.headers).items() else manager
 
     async def status(request: Request) -> Response:
         return JSONResponse(await manager.status(_parse_queue(request.query_params), select_tenant(request)))
@@ -116,7 +124,7 @@ def endpoints(
         if fields.get("confirm") is not True:
             raise InvalidEvent('purged dead letters cannot be restored; confirm with "confirm": true')
         query = _restrict(query, request)
-        return JSONResponse(await manager.purge(_parse_queue(fields), query))
+        return JSONResponse(await select_manager(request).purge(_parse_queue(fields), query))
 
     async def process(request: Request) -> Response:
         return JSONResponse((await manager.replay_due(_replay_authorizer(request))).document())
@@ -132,7 +140,8 @@ def endpoints(
         function, queues = fields.get("function"), fields.get("queues")
         if not (isinstance(function, str) and "/" in function and isinstance(queues, list)):
             raise InvalidEvent(f"the body must name a function and its queues, such as {_BACKLOG_EXAMPLE}")
-        return JSONResponse(await manager.purge_backlog(function, [*map(_parse_name, queues)]))
+        names = [*map(_parse_name, queues)]
+        return JSONResponse(await select_manager(request).purge_backlog(function, names))
 
     async def purge_outcomes(request: Request) -> Response:
         fields = await read_object(request, _OUTCOMES_EXAMPLE)

@@ -300,8 +300,9 @@ class _FunctionRetry:
         """Retry a page of runs, oldest first. Return the cursor to continue with, or None at the end."""
         tenant, name = self.function.third_party_id, self.function.parser_id
         query = Query(third_party_id=tenant, parser_id=name, limit=MAX_LIMIT, after=self.cursor)
+        notes = list[str]()
         if not self.dry_run:  # An earlier request may have left dead letters, and has reported them.
-            letters, _ = await search_dead_letters(self.service.letters, self.request, query)
+            letters, notes = await search_dead_letters(self.service.letters, self.request, query)
             self.with_letter.update(map(self._find_run_id, filter(_is_failed_invocation, letters)))
         page = await self.service.runs.list(query)
         skipped = list[RetryProblemJson]()
@@ -309,6 +310,8 @@ class _FunctionRetry:
             is_lost = not (run.has_event or run.next_try_at)
             if not is_lost and is_inherited(run.as_json(), self.description):
                 skipped.append(_describe_problem(run, _INHERITED))
+            elif is_lost and notes:
+                skipped.append(_describe_problem(run, f"it may have a dead letter, but {notes[0]}"))
             elif reason := "its event is not stored" if is_lost else retry_obstacle(run.as_details_json()):
                 skipped.append(_describe_problem(run, reason))
             elif self.dry_run:

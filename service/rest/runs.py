@@ -20,7 +20,7 @@ from automation.durable.compatibility import MAX_BYTES, CompatibilityChecker, Re
 from automation.durable.operations import RequestRejected
 from automation.durable.replay_verdicts import REPLAYS_PER_RUN, redact_report
 from automation.durable.runs import DurableRuns
-from automation.errors import InvalidEvent, PlatformError
+from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError
 from automation.events import untrusted_json
 from automation.events.function_filter import PARAMETERS, TEXT, FunctionFilter
 from automation.events.string_formats import Syntax
@@ -37,6 +37,7 @@ from automation.runs.redaction import redact_journal, redact_lines
 from automation.runs.search import RunFilter, RunSearch
 from automation.runs.store import DEFAULT_LIMIT, MAX_LIMIT, Page, Query, Runs
 from automation.status.live_status import LiveStatus
+from service.auth.sessions import SCHEME
 from service.auth.token_creators import UNNAMED
 from service.clients import dead_letter_client
 from service.clients.dead_letter_search import search_dead_letters
@@ -106,10 +107,11 @@ def endpoints(service: RunDependencies, durable_checks: CompatibilityChecker) ->
     async def get_run(request: Request) -> Response:
         run = await get_requested_run(service, request)
         details = await run_details(service, run)
-        dead_letter = await dead_letter_client.find_dead_letter(service.letters, request, run)
-        details["dead_letter"] = dead_letter["id"] if dead_letter else None
-        if dead_letter:
-            details["data"] = display.data_of(dead_letter)
+        with contextlib.suppress(PlatformError):  # The run is still shown, without the field.
+            dead_letter = await dead_letter_client.find_dead_letter(service.letters, request, run)
+            details["dead_letter"] = dead_letter["id"] if dead_letter else None
+            if dead_letter:
+                details["data"] = display.data_of(dead_letter)
         return JSONResponse(details)
 
     async def cancel(request: Request) -> Response:
@@ -236,8 +238,8 @@ async def _find_undelivered(service: RunDependencies, request: Request, prefix: 
     letters, notes = await search_dead_letters(
         service.letters, request, FunctionFilter(), filter=f"run={prefix}*"
     )
-    if notes and not letters:
-        raise NotFound(f"run not found among the recorded runs; {notes[0]}")
+    if notes and not letters and request.state.handed_on != SCHEME:  # Without a token, no retry helps.
+        raise DependencyUnavailable(f"the run is not among the recorded runs, and {notes[0]}")
     runs = {run.id: run for run in map(run_of_letter, letters)}
     return runs.popitem()[1] if len(runs) == 1 else None
 

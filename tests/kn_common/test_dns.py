@@ -8,9 +8,9 @@ import threading
 
 import pytest
 
-from automation.consumer.amqp_connection import AmqpConnection
 from automation.consumer.http_client import HttpClient
 from automation.dead_letters import rabbitmq_connections
+from automation.dead_letters.amqp_connection import AmqpConnection
 from automation.dead_letters.causes import describe_failure
 from components.manifests.amqp_variables import Server
 from kn_common import dns

@@ -222,3 +222,18 @@ def test_following_a_run_prints_the_lines_that_come_after_its_end(cli, server, m
 
     _, out, _ = cli("runs logs abcdef12 --follow -o json")
     assert [json.loads(line)["text"] for line in out.splitlines()] == ["one", "two"]
+
+
+def test_dlq_replay_continues_after_a_batch_of_large_events(cli, server):
+    batch = json_response(replayed=16, failures=[], stopped=None, complete=False)
+    server.handler = lambda request: batch if request.body else json_response(letters=[], total=48)
+
+    assert cli("dlq replay --yes")[:2] == (0, "48 replayed\n")
+
+
+def test_dlq_purge_of_a_part_is_limited_to_the_oldest(cli, server):
+    at = "2026-01-31T12:00:00+00:00"
+    listed = json_response(letters=[{"kept_at": at}] * 1000, total=1500)
+    server.handler = lambda request: json_response(purged=1000, complete=False) if request.body else listed
+
+    assert (cli("dlq purge --yes").status, server.asked("POST")[0].json()["until"]) == (0, at)

@@ -9,8 +9,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from automation.consumer import amqp_frames, messages
-from automation.dead_letters import model, views
+from automation.consumer import messages
+from automation.dead_letters import amqp_frames, model, views
 from automation.errors import InvalidEvent
 from automation.events import http_event, size_limits
 from automation.events.model import FunctionId

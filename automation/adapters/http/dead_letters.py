@@ -56,6 +56,9 @@ class HttpDeadLetterSink:
 
 DEAD_LETTER_API_TIMEOUT_SECONDS: Final = 28.0
 """Response timeout. Shorter than the timeout of the control plane's own clients."""
+PREFER_TO_WAIT: Final = {"prefer": "wait=120"}
+"""Asks the service for a longer search (RFC 7240), because a deletion must read the whole queue."""
+_LONG_TIMEOUT_SECONDS: Final = 120.0
 _CONNECT_SECONDS: Final = 3.0
 
 
@@ -73,16 +76,17 @@ class DeadLetterClient:
 
     def __init__(self, url: str, *, connections: int) -> None:
         self._url = url.rstrip("/")
-        timeout = urllib3.Timeout(connect=_CONNECT_SECONDS, read=DEAD_LETTER_API_TIMEOUT_SECONDS)
-        self._http = urllib3.PoolManager(maxsize=connections, timeout=timeout, retries=False)
+        self._http = urllib3.PoolManager(maxsize=connections, retries=False)
 
     def forward(
         self, method: str, target: str, headers: Mapping[str, str], body: bytes
     ) -> DeadLetterResponse:
         """Return the response; `target` is a path and a query. Raises DependencyUnavailable."""
+        seconds = _LONG_TIMEOUT_SECONDS if "prefer" in headers else DEAD_LETTER_API_TIMEOUT_SECONDS
+        url, timeout = self._url + target, urllib3.Timeout(connect=_CONNECT_SECONDS, read=seconds)
         try:
             response = self._http.request(
-                method, self._url + target, body=body or None, headers=headers, redirect=False
+                method, url, body=body or None, headers=headers, redirect=False, timeout=timeout
             )
         except HTTPError as error:
             raise DependencyUnavailable(

@@ -8,7 +8,7 @@ import pamqp.frame
 import pytest
 from pamqp import commands, header
 
-from automation.consumer import amqp_frames as frames
+from automation.dead_letters import amqp_frames as frames
 from automation.events.amqp_message import AmqpMessage
 from tests.automation.factories import NOW
 

@@ -7,7 +7,6 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from automation.consumer.amqp_connection import QueueFull
 from automation.consumer.config import DispatcherConfig
 from automation.consumer.delivery import Deliveries
 from automation.consumer.ingress import Ingress
@@ -22,6 +21,7 @@ from automation.consumer.messages import (
 from automation.consumer.received import MessageTasks, Received
 from automation.consumer.replica import Replica
 from automation.consumer.routes import Routes
+from automation.dead_letters.amqp_connection import QueueFull
 from automation.errors import DependencyUnavailable
 from automation.events.amqp_message import AmqpMessage
 from automation.events.http_binding import STRUCTURED

@@ -15,6 +15,7 @@ from automation.consumer.leader import Leader
 from automation.consumer.messages import notice_message
 from automation.consumer.outbox import Outbox
 from automation.consumer.replica import Replica
+from automation.dead_letters.amqp_connection import QueueFull
 from automation.events.model import FunctionId
 from automation.functions.backlog import Blocker
 from components.manifests.rabbitmq_cluster import SIZES
@@ -121,6 +122,25 @@ def test_queues_take_turns_and_a_large_backlog_gets_more():
         assert len(rabbit.declarations) == 1000
         assert rabbit.declarations[rabbit.replica.queues.backlog(f"{TENANT_OUTCOMES}999")] >= 30
 
+    rabbit.run(test)
+
+
+def test_replica_on_a_lost_node_does_not_slow_the_checks(caplog):
+    rabbit = RabbitMq()
+    publish = rabbit.publish
+
+    async def reject_notices(message, exchange, **options):
+        if exchange == rabbit.replica.queues.notices:
+            raise QueueFull("a bound queue is down")
+        await publish(message, exchange, **options)
+
+    async def test():
+        await rabbit.add(range(1000))
+        rabbit.declarations.clear()
+        await asyncio.sleep(10)
+        assert (len(rabbit.declarations), caplog.messages) == (1000, [])
+
+    rabbit.publish = reject_notices
     rabbit.run(test)
 
 

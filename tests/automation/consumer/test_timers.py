@@ -11,8 +11,6 @@ import pamqp.frame
 import pytest
 from pamqp import commands, heartbeat
 
-from automation.consumer import amqp_frames as frames
-from automation.consumer.amqp_connection import AmqpConnection, PublishingBlocked
 from automation.consumer.backlogs import Backlog
 from automation.consumer.config import DispatcherConfig
 from automation.consumer.delivery import Deliveries
@@ -23,6 +21,8 @@ from automation.consumer.intake import Intake
 from automation.consumer.messages import event_attributes
 from automation.consumer.received import MessageTasks, Received
 from automation.consumer.replica import Replica
+from automation.dead_letters import amqp_frames as frames
+from automation.dead_letters.amqp_connection import AmqpConnection, PublishingBlocked
 from automation.dead_letters.rabbitmq_connections import Server
 from components.manifests.consumer import PREFETCH
 from tests.automation.consumer.test_consumer import ROUTES, message, process

@@ -47,7 +47,7 @@ class BrokenFunction:
             visit = visitor(message) if self.now - message.timestamp < TIME_TO_LIVE else stores.Visit.PASS
             if visit is stores.Visit.STOP:
                 return selected, False
-            if visit is stores.Visit.HOLD:
+            if visit in (stores.Visit.HOLD, stores.Visit.MARK):
                 selected.append(stores.SelectedMessage(message=message, receipt=message.message_id))
         return selected, True
 

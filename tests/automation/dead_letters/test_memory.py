@@ -5,6 +5,7 @@ import contextlib
 import datetime
 import json
 import tracemalloc
+from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -42,6 +43,8 @@ class GeneratedQueue:
                 return selected, False
             if visit is stores.Visit.HOLD:
                 selected.append(stores.SelectedMessage(message=message, receipt=None))
+            if visit is stores.Visit.MARK:
+                selected.append(stores.SelectedMessage(message=replace(message, body=b""), receipt=None))
         return selected, True
 
     async def target(self):
@@ -114,6 +117,34 @@ async def test_counts_tell_a_limited_number_of_tenants_apart(monkeypatch):
     report, usage = await count(GeneratedQueue(10, build))
 
     assert (list(report["functions"]), usage.lengths) == (["t0/pay", "t1/pay"], {"t0": 2, "t1": 2, "": 6})
+
+
+async def test_one_purge_removes_many_large_events_with_their_outcomes():
+    def build(number):
+        return stored(
+            binary(bytes(MIB), id=str(number), type=START_EVENT, subject="pay", knativeerrorcode="500")
+        )
+
+    queue = GeneratedQueue(40, build)
+    queue.replay = AsyncMock()
+    with limit_memory(8 * MIB):
+        report = await DeadLetterManager(queue, POLICY, Mock()).purge(WAITING, Query(count=MAX_COUNT))
+
+    assert (report["purged"], report["complete"], queue.replay.await_count) == (40, True, 40)
+
+
+@pytest.mark.virtual_clock
+async def test_few_large_events_are_not_counted_after_each_change():
+    queue = GeneratedQueue(20, lambda number: stored(binary(bytes(MIB), id=str(number))))
+    queue.scan = AsyncMock(wraps=queue.scan)
+    store = Mock(depth=AsyncMock(side_effect=[20, 19, 200]), poison_depth=AsyncMock(return_value=20))
+    counter, scans = counts.DeadLetterCounts(store, queue, POLICY, DeadLetterShares(), 50_000), []
+
+    for _ in range(3):
+        await counter.read()
+        scans.append(queue.scan.await_count)
+
+    assert scans == [2, 2, 4]
 
 
 async def test_list_keeps_only_its_page():

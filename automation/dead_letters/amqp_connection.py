@@ -1,4 +1,4 @@
-"""An AMQP connection with one channel, for the consumer's event path.
+"""An AMQP connection with one channel, for the consumer's event path and for reading dead letters.
 
 aio-pika, which the rest of the platform uses, passes each frame through several tasks, queues and locks, and
 writes each frame separately. That alone costs more CPU time per event than RabbitMQ does. This connection
@@ -16,7 +16,7 @@ from urllib.parse import unquote, urlsplit
 import pamqp.frame
 from pamqp import base, commands, header, heartbeat
 
-from automation.consumer import amqp_frames as frames
+from automation.dead_letters import amqp_frames as frames
 from automation.dead_letters import rabbitmq_connections
 from automation.dead_letters.rabbitmq_connections import CONFIRM_TIMEOUT_SECONDS, CONNECT_SECONDS
 from automation.events.amqp_message import AmqpMessage
@@ -25,6 +25,8 @@ from kn_common.dns import connect_to_host
 
 OnMessage = Callable[[int, AmqpMessage], None]
 """Receives a delivery tag and its message."""
+Decode = Callable[[str, bytes, bytes], AmqpMessage]
+"""See `decode_message`."""
 
 _PORTS: Final = {"amqp": 5672, "amqps": 5671}
 _CAPABILITIES: Final = (
@@ -60,6 +62,8 @@ class Fetched(NamedTuple):
 
     tag: int
     message: AmqpMessage
+    remaining: int = 0
+    """How many messages wait behind it."""
 
 
 class _Publication(NamedTuple):
@@ -72,7 +76,8 @@ class _Publication(NamedTuple):
 class AmqpConnection(asyncio.Protocol):
     """A connection. Any error closes it, and its methods then raise ConnectionError."""
 
-    def __init__(self) -> None:
+    def __init__(self, decode: Decode = frames.decode_message) -> None:
+        self._decode = decode
         self._loop = asyncio.get_running_loop()
         self.closed: asyncio.Future[str] = self._loop.create_future()
         """Has the reason once the connection is closed."""
@@ -96,13 +101,13 @@ class AmqpConnection(asyncio.Protocol):
         self._missing_bytes = 0
 
     @classmethod
-    async def open(cls, server: Server) -> "AmqpConnection":
+    async def open(cls, server: Server, decode: Decode = frames.decode_message) -> "AmqpConnection":
         """Return a new connection with publisher confirms. Raises OSError."""
         url = urlsplit(server.url)
         connection: AmqpConnection
         async with asyncio.timeout(CONNECT_SECONDS):
             _, connection = await connect_to_host(
-                partial(asyncio.get_running_loop().create_connection, cls),
+                partial(asyncio.get_running_loop().create_connection, partial(cls, decode)),
                 url.hostname or "",
                 url.port or _PORTS[url.scheme],
                 rabbitmq_connections.ssl_context(server),
@@ -150,9 +155,9 @@ class AmqpConnection(asyncio.Protocol):
         """The number of methods that wait for their response."""
         return len(self._calls)
 
-    async def consume(self, queue: str, prefetch: int, on_message: OnMessage) -> None:
+    async def consume(self, queue: str, prefetch: int, on_message: OnMessage, tag: str = "") -> None:
         """Start consuming a queue. Do not call it concurrently."""
-        tag = str(len(self._consumers))
+        tag = tag or str(len(self._consumers))
         self._consumers[tag.encode()] = on_message
         await self.call(commands.Basic.Qos(prefetch_count=prefetch))
         await self.call(commands.Basic.Consume(queue=queue, consumer_tag=tag))
@@ -176,6 +181,10 @@ class AmqpConnection(asyncio.Protocol):
     def reject(self, delivery_tag: int, *, requeue: bool) -> None:
         """Return a message to its queue, or else to the dead-letter exchange of the queue's policy."""
         self._send(commands.Basic.Reject(delivery_tag, requeue=requeue))
+
+    def requeue_through(self, delivery_tag: int) -> None:
+        """Return a message and all earlier unacknowledged ones to their queues."""
+        self._send(commands.Basic.Nack(delivery_tag, multiple=True, requeue=True))
 
     def publish(self, message: AmqpMessage, exchange: str, **options: Any) -> asyncio.Future[None]:
         """Return a future that completes when a quorum of nodes has the message.
@@ -279,7 +288,7 @@ class AmqpConnection(asyncio.Protocol):
             call.set_result(response)
 
     def _on_get(self, method: Any, message: AmqpMessage) -> None:
-        self._respond(Fetched(method.delivery_tag, message))
+        self._respond(Fetched(method.delivery_tag, message, method.message_count))
 
     def _on_return(self, exchange: str, routing_key: str) -> None:
         """A returned message has no number, so all publications on its route fail."""
@@ -304,7 +313,7 @@ class AmqpConnection(asyncio.Protocol):
         if self._on_message is None:
             return
         try:
-            message = frames.decode_message(self._routing_key, self._properties, body)
+            message = self._decode(self._routing_key, self._properties, body)
         except ValueError as error:
             # Without attributes it becomes a dead letter, which every AMQP client can read.
             logger.warning("ignored the properties of a message: %s", error)
