@@ -24,6 +24,7 @@ from kn_common.system import REAL, System
 
 _MAX_AGE_SECONDS: Final = 300.0
 _LARGE_DEPTH: Final = 1000
+_LARGE_BYTES: Final = 10_000_000
 _LARGE_MIN_AGE_SECONDS: Final = 60.0
 _MIN_AGE_SECONDS_PER_LETTER: Final = 0.005
 """Large queues take seconds to read, which replays need more urgently."""
@@ -58,7 +59,7 @@ class DeadLetterCounts:
         self._counts: Mapping[str, int] | None = None
         self._by_tenant: Mapping[str, Mapping[str, int]] = {}
         """The counts of each tenant's functions. Unlike the others, they include overflow."""
-        self._depth = 0
+        self._depth = self._size_bytes = 0
         self._counted_at = -math.inf
         self._refresh: asyncio.Task[None] | None = None
 
@@ -70,7 +71,7 @@ class DeadLetterCounts:
         if self._counts is None:
             raise QueueInUse("the dead letters have not been counted yet; retry later")
         above_share = {
-            tenant: counts
+            tenant: self._select_discarding(tenant, counts)
             for tenant, counts in self._by_tenant.items()
             if any(usage.is_above_share(tenant) for usage in self._shares.usage.values())
         }
@@ -79,6 +80,17 @@ class DeadLetterCounts:
             "above_share": above_share,
             "ample_room": self._shares.usage[DeadLetterQueue.WAITING].has_ample_room,
             "lost_outcomes": self._shares.lost_outcomes.read(),
+        }
+
+    def _select_discarding(self, tenant: str, counts: Mapping[str, int]) -> Mapping[str, int]:
+        """Return the counts of the functions without room. See `DeadLetterReport.above_share`."""
+        return {
+            name: count
+            for name, count in {**counts, tenant: 0}.items()
+            if not all(
+                usage.has_room_for(tenant, name, usage.sizes_bytes[tenant] // max(1, usage.lengths[tenant]))
+                for usage in self._shares.usage.values()
+            )
         }
 
     async def _count_if_changed(self) -> None:
@@ -90,8 +102,11 @@ class DeadLetterCounts:
             depth = sum(depths.values())
             age = self._system.monotonic() - self._counted_at
             large_min_age = max(_LARGE_MIN_AGE_SECONDS, _MIN_AGE_SECONDS_PER_LETTER * self._depth)
-            min_age = large_min_age if max(depth, self._depth) > _LARGE_DEPTH else 0
-            has_grown = depth - self._depth > _FAST_GROWTH * self._max_length
+            is_large = max(depth, self._depth) > _LARGE_DEPTH or self._size_bytes > _LARGE_BYTES
+            min_age = large_min_age if is_large else 0
+            mean_bytes = max(1, self._size_bytes / max(1, self._depth))
+            capacity = min(self._max_length, DEAD_LETTERS["max-length-bytes"] / mean_bytes)
+            has_grown = depth - self._depth > _FAST_GROWTH * capacity
             if has_grown or age >= (_MAX_AGE_SECONDS if depth == self._depth else min_age):
                 await self._count(depths)
 
@@ -104,7 +119,6 @@ class DeadLetterCounts:
             tenant, name = find_tenant(stored), stored.listed_under
             if tenant not in by_tenant and not (len(by_tenant) < _MAX_NAMES and NAME.accepts(tenant)):
                 stored, tenant = replace(stored, attributes={}), ""  # It still uses the queue's room.
-            usage[queue].add(stored)
             if (
                 stored.is_waiting_outcome
                 and 0 < _TTL_SECONDS - stored.age_seconds(now) < _LAST_COUNTS_SECONDS
@@ -114,6 +128,7 @@ class DeadLetterCounts:
             if name in counts or (len(counts) < _MAX_NAMES and is_function_id(*name.partition("/")[::2])):
                 tenant_counts[name] += 1
                 counts[name] += not stored.is_overflow
+            usage[queue].add(stored, name if name in counts else "")
             return Visit.PASS
 
         for queue in DeadLetterQueue:
@@ -122,5 +137,6 @@ class DeadLetterCounts:
             if not is_complete:
                 usage[queue].extrapolate(depths[queue])
         self._depth = sum(each.lengths.total() for each in usage.values())
+        self._size_bytes = sum(each.sizes_bytes.total() for each in usage.values())
         self._counts, self._by_tenant, self._counted_at = +counts, by_tenant, self._system.monotonic()
         self._shares.update(usage, self._system.time())

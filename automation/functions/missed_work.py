@@ -20,7 +20,10 @@ class DeadLetterReport:
     functions: Mapping[str, int] = field(default_factory=dict)
     """The numbers of dead letters by the functions' full names."""
     above_share: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
-    """The same including overflow, for each tenant that is above its share of the queue."""
+    """For each tenant above its share of the queue, the same for the functions without room, with overflow.
+
+    The tenant's own name stands for all of its functions.
+    """
     has_ample_room: bool = False
     """Whether the queue is known to be less than half full."""
     lost_outcomes: Mapping[str, float] = field(default_factory=dict)
@@ -44,8 +47,9 @@ def dead_letter_conditions(name: str, report: DeadLetterReport) -> Iterator[Cond
 
 
 def discard_conditions(name: str, report: DeadLetterReport) -> Iterator[Condition]:
-    """Yield a condition if a function's failed events are discarded, whichever function has caused that."""
-    if (tenant := _owner_of(name)) in report.above_share:
+    """Yield a condition if a function's failed events are discarded."""
+    tenant = _owner_of(name)
+    if report.is_filling_queue(name) or report.is_filling_queue(tenant):
         yield Condition(
             reason=Reason.DEAD_LETTER_SHARE,
             level=Level.ASKS,
@@ -61,7 +65,7 @@ def share_conditions(report: DeadLetterReport) -> Iterator[Condition]:
     by_size = sorted(report.above_share.items(), key=lambda item: -sum(item[1].values()))
     for tenant, counts in by_size[:_MAX_NAMED_TENANTS]:
         name = max(counts, key=counts.__getitem__, default=tenant)
-        label = stages.format_name(name) if counts else f"Tenant {tenant}"
+        label = stages.format_name(name) if name != tenant else f"Tenant {tenant}"
         purge = Remedy(
             label="Purge the tenant's dead letters", command=f"dlq purge --tenant {_select_stage(name)}"
         )
@@ -69,7 +73,7 @@ def share_conditions(report: DeadLetterReport) -> Iterator[Condition]:
             reason=Reason.DEAD_LETTER_SHARE,
             level=Level.ASKS,
             title=f"{label} is filling the dead-letter queue",
-            cause=f"further failed events of tenant {tenant} are not kept",
+            cause=f"tenant {tenant} is above its share, so further failed events are not kept",
             remedies=(purge, _build_view_remedy(name)),
         )
 

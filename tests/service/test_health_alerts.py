@@ -171,6 +171,17 @@ async def test_tenant_above_its_share_is_reported(owner, program):
     assert "tp1/p1 has room for dead letters again" in await owner.settle()
 
 
+async def test_healthy_sibling_is_not_reported_as_losing_events(owner, program):
+    program.configure(DLQ_MAX_LENGTH="8")
+    for name in "abcd":
+        program.store_dead_letter(name, type=START_EVENT, source="network.notifi.tp1", subject="broken")
+
+    conditions = (await client_of(owner.world).json("/status"))["conditions"]
+
+    assert "tp1/broken is filling the dead-letter queue" in [each["title"] for each in conditions]
+    assert "DeadLetterShareExceeded" not in await owner.list_reasons()
+
+
 async def test_missed_schedule_is_a_condition_and_an_alert(owner):
     world = owner.world
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
-from aiormq.exceptions import ChannelAccessRefused, ChannelNotFoundEntity
+from aiormq.exceptions import ChannelAccessRefused, ChannelNotFoundEntity, DeliveryError
 
 from automation.dead_letters import rabbitmq
 from automation.dead_letters.model import failure_attributes, to_stored_message
@@ -73,6 +73,52 @@ def test_tenants_with_large_events_leave_room_between_two_counts():
     assert (sizes["broken-0"], sizes.total() < 1_900_000_000) == (1_000_000_000, True)
 
 
+def fill(shares, *letters):
+    """Let these functions fail in turns, until none has room."""
+    while stored := [letter for letter in letters if not shares.should_discard(letter)]:
+        for letter in stored:
+            if not shares.should_discard(letter):
+                shares.add(letter)
+
+
+def build_large(function, tenant="acme"):
+    return replace(build_letter(tenant, subject=function), size_bytes=2_000_000)
+
+
+@cases(1, 2, 10)
+def test_broken_functions_leave_room_for_a_healthy_sibling(count):
+    service, consumer, broken = announce({}), DeadLetterShares(), [build_large(f"f{n}") for n in range(count)]
+    fill(service, *broken)
+    consumer.read_announcement(service.build_announcement())
+
+    fill(consumer, build_large("healthy"))
+
+    assert all(map(consumer.should_discard, broken))
+    assert consumer.usage[DeadLetterQueue.WAITING].lengths["acme"] - 500 >= 45 // count
+
+
+@cases(at_once=(True, 0.51), one_after_the_other=(False, 0.61))
+def test_many_broken_functions_leave_other_tenants_their_room(at_once, limit):
+    shares, letters = announce({}), [build_large(f"f{number}") for number in range(200)]
+
+    for group in [letters] if at_once else zip(letters):
+        fill(shares, *group)
+
+    assert shares.usage[DeadLetterQueue.WAITING].sizes_bytes["acme"] < limit * 2_000_000_000
+    assert not shares.should_discard(build_large("pay", "other"))
+
+
+def test_first_letters_of_many_functions_do_not_fill_the_queue():
+    shares = announce({})
+    fill(shares, build_large("pay", "other"))
+
+    for letter in (build_large(f"f{number}") for number in range(1000)):
+        if not shares.should_discard(letter):
+            shares.add(letter)
+
+    assert shares.usage[DeadLetterQueue.WAITING].lengths["acme"] <= 50
+
+
 def test_repeated_announcement_keeps_what_was_stored_since():
     shares = announce({"acme": 24_999})
     announcement = shares.build_announcement()
@@ -112,6 +158,16 @@ async def test_failed_announcement_keeps_the_connection_for_dead_letters(error, 
 
     assert not letters.mock_calls
     announcements.disconnect.assert_awaited_once()
+
+
+async def test_consumer_on_a_lost_node_fails_no_announcement(monkeypatch):
+    connection = AsyncMock()
+    connection.publish.side_effect = DeliveryError(None, Mock())
+    monkeypatch.setattr(rabbitmq, "ReconnectingConnection", Mock(return_value=connection))
+
+    await rabbitmq.RabbitmqDeadLetterStore(Mock(target_queue="events")).announce_shares(b"{}")
+
+    connection.disconnect.assert_not_awaited()
 
 
 async def test_periodic_requests_share_one_channel(monkeypatch):
