@@ -34,6 +34,10 @@ _CRASH_LOOP_RESTARTS: Final = 2
 """Restarts after which a container counts as crashing."""
 _PERMANENT_FAILURE_EXIT_CODE: Final = 78
 """The exit code with which runtime wrappers report that a restart will not help."""
+_SHELL_NOTICE: Final = re.compile(
+    r"(?:Killed|Terminated|Aborted|Segmentation fault|Bus error|Illegal instruction)(?: \(core dumped\))?"
+)
+"""What the runtimes' start.sh prints after a signal. The exit code says the same."""
 _OUT_OF_MEMORY: Final = re.compile("heap out of memory|runtime: out of memory")
 """What V8 and Go print when they run out of memory, which may be before the kernel kills them."""
 _FATAL: Final = re.compile("^(?:fatal error|fatal python error|panic): .+", re.IGNORECASE | re.MULTILINE)
@@ -295,6 +299,6 @@ def _last_error_line(raw_log: str) -> str:
                 message = ""
         except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
             message = line
-        if message.strip():
+        if message.strip() and not _SHELL_NOTICE.fullmatch(message):
             return _shorten(message)
     return ""

@@ -1,12 +1,14 @@
 """Runs a function of any runtime as a process, and observes its HTTP responses and output."""
 
 import contextlib
+import functools
 import json
 import os
 import re
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -16,6 +18,8 @@ from dataclasses import dataclass
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any, Self
+
+import psutil
 
 from tests.support.waiting import eventually
 
@@ -172,10 +176,22 @@ class FunctionProcess:
         connection.request("POST", "/", json.dumps(data).encode(), _head(headers))
         return connection
 
+    @functools.cached_property
+    def wrapper(self) -> psutil.Process:
+        """The process that listens on the port. Its parent may only reap orphans, or redact output."""
+        first = psutil.Process(self.process.pid)
+        return next(
+            process
+            for process in (first, *first.children(recursive=True))
+            if any(connection.laddr.port == self.port for connection in process.net_connections("tcp"))
+        )
+
     def suspend(self) -> None:
         """Send SIGSTOP, and wait until it takes effect. On a busy machine, some threads stop later."""
-        self.process.send_signal(signal.SIGSTOP)
-        assert os.WIFSTOPPED(os.waitpid(self.process.pid, os.WUNTRACED)[1]), "the process has exited"
+        self.wrapper.suspend()
+        threads = (psutil.Process(thread.id) for thread in self.wrapper.threads() if sys.platform == "linux")
+        for thread in (self.wrapper, *threads):
+            eventually(lambda thread=thread: thread.status() == psutil.STATUS_STOPPED)
 
     def send_together(self, events: Mapping[str, Any]) -> dict[str, Reply]:
         """Post events by ID so that they arrive at once. Return the replies of those that get one."""
@@ -189,7 +205,7 @@ class FunctionProcess:
                     for event_id, data in events.items()
                 }
             finally:
-                self.process.send_signal(signal.SIGCONT)
+                self.wrapper.resume()
             for event_id, connection in connections.items():
                 with contextlib.suppress(ConnectionError, HTTPException):
                     replies[event_id] = _read_reply(connection)

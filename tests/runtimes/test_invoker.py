@@ -1,7 +1,6 @@
 """Tests concurrency, shutdown, events that crash an instance, and timeouts in real time."""
 
 import functools
-import signal
 import time
 
 import pytest
@@ -60,7 +59,7 @@ def test_pause_of_the_process_does_not_make_a_handler_stuck(run):
     eventually(lambda: call.done() or function.samples()["in_flight"])
     function.suspend()
     time.sleep(1)  # the length of the pause: more than the timeout and the grace period together
-    function.process.send_signal(signal.SIGCONT)
+    function.wrapper.resume()
     assert call.result().status == 504
     function.wait_for_line("stopped")
     assert function.send({"seconds": 0}).status == 200

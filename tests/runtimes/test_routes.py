@@ -81,7 +81,7 @@ def test_many_small_chunks_use_little_memory(run):
     """Node.js allocates an object per chunk. A process that has already grown would hide that."""
 
     def mebibytes():
-        pages = int(Path(f"/proc/{function.process.pid}/statm").read_text().split()[1])
+        pages = int(Path(f"/proc/{function.wrapper.pid}/statm").read_text().split()[1])
         return pages * resource.getpagesize() / 2**20
 
     function, text = run("plain"), b'"%b"' % (b"ab" * 200_000)

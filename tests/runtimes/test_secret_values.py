@@ -1,12 +1,18 @@
 """The values of secrets are removed from errors and logs, and from nothing else."""
 
+import contextlib
+import hashlib
 import json
+import sys
 from unittest.mock import ANY
 from urllib.parse import quote_plus
 
+import psutil
 import pytest
 
 from tests.runtimes.conftest import by_language, only
+from tests.runtimes.process import FunctionProcess
+from tests.support.waiting import eventually
 
 SECRETS = {
     "RPC_URL": "https://node.test/v2/hidden-key?chain=1",
@@ -16,6 +22,15 @@ SECRETS = {
     "PREFIX": "12345678",
     "LONGER": "12345678-hidden",
     "SHORT": "1234567",
+    "URLS": "http://eth-mainnet.g.nodes.test/v2/hidden-key-number-1,wss://b.test/v3/hidden-2; http://c.test:8545",
+    "KEYS": "hidden-list-item-1|hidden.list/item.2 name=hidden-field-value;production",
+    "OTHER_URLS": "https://hidden-user-name-1@d.test https://hidden-host-label-1.e.test "
+    "https://f.test/api?chain=ethereum&key=hidden-query-value,amqp://a:hidden%40word@g.test",
+    "JSON": '{"type": "service_account", "1": "http:\\/\\/h.test\\/hidden-3", '
+    '"key": "hidden, with \\"quotes\\""}',
+    "PRETTY": '{\n  "kind": "credential",\n  "pem": "BEGIN\\nhidden+base64/line=\\nEND"\n}',
+    "SMALL_JSON": '{"pin":"hidden"}',
+    "UNICODE": "a,hidden-schlüssel-ключ",
 }
 ENV = {**SECRETS, "KNATIVE_LAMBDA_SECRETS": ",".join([*SECRETS, "UNSET"]), "LOG_LEVEL": "debug"}
 PYTHON = """
@@ -66,6 +81,10 @@ def function(language, shared):
         "second-hidden",
         json.dumps(SECRETS["SPECIAL"])[1:-1],
         quote_plus(SECRETS["SPECIAL"]),
+        *("http://eth-mainnet.g.nodes.test/v2/hidden-key-number-1", "hidden-key-number-1", "/v3/hidden-2"),
+        *("hidden-list-item-1", "hidden.list/item.2", "hidden-field-value", "hidden-schlüssel-ключ"),
+        *("hidden-user-name-1", "hidden-host-label-1", "hidden-query-value", "hidden@word"),
+        *("http://h.test/hidden-3", "/hidden-3", 'hidden, with "quotes"', "hidden+base64/line="),
     ],
 )
 def test_error_has_no_secret(function, text):
@@ -83,6 +102,18 @@ def test_truncation_leaves_no_part_of_a_secret(function):
 def test_results_and_short_values_are_unchanged(function):
     assert function.send(SECRETS).result == SECRETS
     assert function.send({"error": "1234567 /payments"}).message.endswith("1234567 /payments")
+
+
+def test_short_pieces_stay_readable(function):
+    text = "eth-mainnet.g.nodes.test c.test:8545 production ethereum service_account credential /api"
+
+    assert function.send({"error": text}).message.endswith(text)
+
+
+def test_value_is_found_at_any_position(function):
+    text = "".join(f"{'-' * length}12345678" for length in range(1, 12))
+
+    assert function.send({"error": text}).message.endswith(text.replace("12345678", "[redacted]"))
 
 
 @by_language(
@@ -291,7 +322,7 @@ def test_platforms_fields_are_unchanged(function):
         # Its start looks like one of the wrapper's own lines, which other output has interrupted.
         r"printf '\03610 {%s\n' $RPC_URL",
         # The value lies across the point at which a long line is passed on.
-        "printf '%0300000d%s' 0 https://node; sleep 0.2; echo .test/v2/hidden-key?chain=1",
+        "printf '%08388600d%s' 0 https://node; sleep 0.2; echo .test/v2/hidden-key?chain=1",
     ],
 )
 def test_unusual_line_has_no_secret(launch, script):
@@ -301,3 +332,151 @@ def test_unusual_line_has_no_secret(launch, script):
     (line,) = function.printed()
     assert line.endswith("[redacted]")
     assert "https" not in line
+
+
+WRITING = {
+    "python": {
+        "parser.py": """
+import os
+def handler(event, context):
+    if "print" in event:
+        print(event["print"])
+    if "log" in event:
+        context.logger.info("logged", extra={"value": event["log"]})
+    os.system(event.get("run", ""))
+"""
+    },
+    "nodejs": {
+        "parser.js": """
+exports.handler = async (event, context) => {
+  if (event.print) console.log(event.print);
+  if (event.log) context.logger.info('logged', { value: event.log });
+  if (event.run) require('node:child_process').execSync(event.run, { stdio: 'inherit' });
+};
+"""
+    },
+    "go": {
+        "go.mod": "module parser\n",
+        "parser.go": """
+package parser
+
+import ("fmt"; "log/slog"; "os"; "os/exec")
+
+func Handler(event struct { Print, Run string; Log interface{} }) error {
+	if event.Print != "" {
+		fmt.Println(event.Print)
+	}
+	if event.Log != nil {
+		slog.Info("logged", "value", event.Log)
+	}
+	child := exec.Command("/bin/sh", "-c", event.Run)
+	child.Stdout, child.Stderr = os.Stdout, os.Stderr
+	return child.Run()
+}
+""",
+    },
+}
+linux_only = pytest.mark.skipif(sys.platform != "linux", reason="it needs /proc and subreapers")
+
+
+@pytest.fixture
+def writer(language, shared):
+    return shared(language, WRITING[language], HANDLER_EVENT="data", **ENV)
+
+
+def write(function, **event):
+    """Return the first JSON line that a handler writes, without the line of its invocation."""
+    seen, event_id = len(function.lines), f"e-{len(function.lines)}"
+    function.send(event, ce_id=event_id)
+    function.wait_for_record(
+        message="the event was handled", cloudevent={"id": event_id, "type": ANY, "source": ANY}
+    )
+    return next(
+        record for record in map(json.loads, function.lines[seen:]) if record.get("logger") != "wrapper"
+    )
+
+
+@pytest.mark.parametrize(
+    ("line", "fields"),
+    [
+        ('{"level": "error", "chain": 12345678, "n": 1}', {"level": "error", "chain": "[redacted]", "n": 1}),
+        ('{"a": [-912345678.5, "12345678 \\" b"]}', {"a": ["-9[redacted].5", '[redacted] " b']}),
+        ('{"level": "error", "settings": {"pin":"hidden"}, "n": 1}', {"settings": "[redacted]", "n": 1}),
+        ('{"kind": "credential", "pin": 1}', {"message": ANY}),
+        (SECRETS["SMALL_JSON"], {"message": ANY}),
+        (json.dumps({"a": "x" * 400_000, "chain": 12345678}), {"chain": "[redacted]"}),
+    ],
+    ids=["number", "part of a number", "object", "syntax", "whole line", "long"],
+)
+def test_printed_json_stays_valid(writer, line, fields):
+    record = write(writer, print=line)
+
+    assert {name: record.get(name) for name in fields} == fields
+    assert "hidden" not in str(record)
+
+
+@pytest.mark.parametrize("length", [1, 400_000, 4_500_000])
+def test_logged_fields_stay_valid(writer, length):
+    value = {"text": "x" * length, "chain": 12345678, "n": 1, "hidden-list-item-1": True}
+
+    record = write(writer, log=value)
+
+    assert record["value"] == {"text": "x" * length, "chain": "[redacted]", "n": 1, "[redacted]": True}
+
+
+@linux_only
+def test_output_of_the_first_process_is_redacted(writer):
+    for number in (1, 2):
+        writer.send({"run": f"echo first {number} $UNICODE $RPC_URL >/proc/{writer.process.pid}/fd/{number}"})
+        writer.wait_for_line(f"first {number} [redacted] [redacted]")
+
+
+@linux_only
+def test_output_of_the_first_process_is_kept_without_secrets(run, language):
+    function = run(WRITING[language])
+
+    for number in (1, 2):
+        function.send({"run": f"echo first {number} >/proc/{function.process.pid}/fd/{number}"})
+        function.wait_for_line(f"first {number}")
+
+
+@linux_only
+def test_many_spellings_do_not_slow_down_the_relay(run, language):
+    keys = "\n".join(hashlib.sha256(bytes(number)).hexdigest() for number in range(1800))
+    function = run(WRITING[language], KEYS=keys, KNATIVE_LAMBDA_SECRETS="KEYS", TIMEOUT_SECONDS="60")
+    relay = function.wrapper.parent()
+    before = relay.cpu_times().user
+
+    function.send({"run": f"seq -f 'processed the block number %g' 100000; echo last {keys[-64:]}"})
+    function.wait_for_line("last [redacted]")
+
+    assert relay.cpu_times().user - before < 3  # A search for each spelling takes over ten times as long.
+
+
+def test_function_starts_without_its_temporary_folder(run, language, tmp_path):
+    function = run(WRITING[language], TMPDIR=str(tmp_path / "missing"), **ENV)
+
+    function.send({"run": "echo $RPC_URL"})
+    function.wait_for_line("[redacted]")
+
+
+@linux_only
+@pytest.mark.parametrize(
+    "env", [{}, {"KNATIVE_LAMBDA_SECRETS": "KEY", "KEY": "hidden-key"}], ids=["plain", "secret"]
+)
+def test_first_process_reaps_orphans(run, language, env):
+    # A subreaper inherits orphans as PID 1 does.
+    as_subreaper = (
+        "import ctypes, os, sys; ctypes.CDLL(None).prctl(36, 1, 0, 0, 0); os.execv(sys.argv[1], sys.argv[1:])"
+    )
+    template = run(WRITING[language])
+    command = [sys.executable, "-c", as_subreaper, *template.process.args]
+    with contextlib.closing(FunctionProcess(command, template.folder, env)) as function:
+        function.started().send({"run": "sleep 600 & echo orphan $!"})
+        orphan = psutil.Process(int(eventually(function.printed)[0].split()[1]))
+        assert orphan.ppid() == function.process.pid
+
+        orphan.kill()
+
+        eventually(lambda: not psutil.pid_exists(orphan.pid))
+        assert (function.send({}).status, function.stop()) == (200, 0)

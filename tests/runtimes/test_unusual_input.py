@@ -5,8 +5,6 @@ The inputs are so large that quadratic time would exceed the timeout of a reques
 
 import json
 
-import psutil
-
 from tests.runtimes.conftest import only
 from tests.runtimes.process import EVENT, JSON
 
@@ -56,7 +54,7 @@ def test_long_attributes_are_parsed_in_linear_time(actions):
 
 def test_header_of_spaces_parses_in_linear_time(actions):
     request = b"GET /health HTTP/1.1\r\nHost: f\r\nA:" + b" " * 30_000 + b"\x01\r\n\r\n"
-    wrapper = psutil.Process(actions.process.pid)
+    wrapper = actions.wrapper
     cpu_seconds = sum(wrapper.cpu_times()[:2])
     with actions.connect() as peer:
         peer.sendall(request)

@@ -245,7 +245,7 @@ def has_ended(process):
 def test_custom_server_dies_with_killed_function(run):
     function = run("own_server", **CUSTOM_SERVER)
     server = psutil.Process(int(eventually(function.printed)[0].removeprefix("pid ")))
-    function.process.kill()
+    function.wrapper.kill()
     eventually(lambda: has_ended(server))
 
 

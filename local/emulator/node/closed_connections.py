@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from local.emulator.node.resource_limits import list_processes
 from local.emulator.objects import Json, timestamp
 
 _INITIAL_POLL_SECONDS, _MAX_POLL_SECONDS = 1.0, 60.0
@@ -59,10 +60,12 @@ async def warn(pid: int, env: Mapping[str, str], log: Path) -> None:
 
 
 def _read_outgoing_connections(pid: int) -> list[tuple[str, int]]:
-    """Return the remote IPv4 addresses and ports of a process, or an empty list without /proc."""
+    """Return the remote IPv4 addresses and ports of a container's processes. It is empty without /proc."""
     try:
         rows = _ROW.findall(Path(f"/proc/{pid}/net/tcp").read_text())
-        open_files = {str(file.readlink()) for file in Path(f"/proc/{pid}/fd").iterdir()}
+        open_files = {
+            str(file.readlink()) for each in list_processes(pid) for file in (each / "fd").iterdir()
+        }
     except OSError:  # the process has exited or closed a file
         return []
     listening = {port for port, _, _, state, _ in rows if state == _LISTENING}

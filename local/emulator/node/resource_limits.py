@@ -8,7 +8,7 @@ lower CPU priority than others.
 import asyncio
 import contextlib
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from kn_common import quantities
@@ -34,6 +34,16 @@ def niceness(pod: Json) -> int:
     return 0 if pod["spec"].get("restartPolicy", "Always") == "Always" else _BATCH_NICE
 
 
+def list_processes(pid: int) -> Iterator[Path]:
+    """Yield the folders in /proc of a process and its descendants, which may exit meanwhile."""
+    pending = [str(pid)]
+    while pending:
+        yield (process := Path("/proc", pending.pop()))
+        with contextlib.suppress(OSError):
+            for thread in (process / "task").iterdir():
+                pending += (thread / "children").read_text().split()
+
+
 def memory_used(pid: int) -> int:
     """Return the anonymous memory of a process and its descendants in bytes, or 0 if unknown.
 
@@ -41,14 +51,10 @@ def memory_used(pid: int) -> int:
     process.
     """
     total = 0
-    pending = [pid]
-    while pending:
-        process = Path("/proc", str(pending.pop()))
+    for process in list_processes(pid):
         with contextlib.suppress(OSError, ValueError, IndexError):
             fields = (process / "statm").read_text().split()
             total += (int(fields[1]) - int(fields[2])) * _PAGE_BYTES
-            for thread in (process / "task").iterdir():
-                pending += map(int, (thread / "children").read_text().split())
     return total
 
 

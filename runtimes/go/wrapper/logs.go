@@ -237,7 +237,7 @@ func appendAttr(line []byte, prefix string, attr slog.Attr) []byte {
 	if reservedFields[key] {
 		key += "_"
 	}
-	line = append(appendString(append(line, ','), key), ':')
+	line = append(appendString(append(line, ','), redactSecrets(key)), ':')
 	return appendValue(line, value)
 }
 
@@ -253,13 +253,7 @@ func appendValue(line []byte, value slog.Value) []byte {
 		return appendString(line, redactSecrets(fmt.Sprint(err))) // fmt.Sprint also handles a nil pointer
 	}
 	if encoded, err := json.Marshal(raw); err == nil {
-		if len(secretSpellings) > 0 {
-			encoded = []byte(redactSecrets(string(encoded)))
-			if !json.Valid(encoded) { // the value was a number, or a part of the structure
-				return appendString(line, string(encoded))
-			}
-		}
-		return append(line, encoded...)
+		return append(line, redactJSON(string(encoded))...)
 	}
 	return appendString(line, redactSecrets(fmt.Sprint(raw)))
 }

@@ -20,7 +20,8 @@ import (
 const (
 	ownLineMark        = "\x1e"
 	relayedVariable    = "KNATIVE_LAMBDA_RELAYED"
-	maxUnfinishedBytes = 256 << 10
+	maxUnfinishedBytes = 8 << 20
+	maxMarkedBytes     = maxUnfinishedBytes / 2
 	maxPipeBytes       = 1 << 20
 )
 
@@ -32,14 +33,26 @@ func StartRelay(path string, arguments []string) {
 	if len(secretSpellings) == 0 || isRelayed {
 		return
 	}
+	output, errorOutput := newRelayedStream(syscall.Stdout), newRelayedStream(syscall.Stderr)
+	status := Supervise(path, arguments, relayedVariable+"=1")
+	errorOutput.end()
+	output.end()
+	os.Exit(status)
+}
+
+// Supervise runs a program with additional variables, forwards signals to it, and returns its exit status. Meanwhile it
+// reaps the orphans that PID 1 inherits.
+func Supervise(path string, arguments []string, variables ...string) int {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed output must not end the function
-	output, errorOutput := newRelayedStream(os.Stdout), newRelayedStream(os.Stderr)
-	child := must(os.StartProcess(path, arguments, &os.ProcAttr{
-		Env:   append(os.Environ(), relayedVariable+"=1"),
-		Files: []*os.File{os.Stdin, output.pipe, errorOutput.pipe},
-	}))
+	child, err := os.StartProcess(path, arguments, &os.ProcAttr{
+		Env:   append(os.Environ(), variables...),
+		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
+	})
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
 	go func() {
 		for received := range signals {
 			_ = child.Signal(received)
@@ -47,19 +60,17 @@ func StartRelay(path string, arguments []string) {
 	}()
 	var status syscall.WaitStatus
 	for ended := 0; ended != child.Pid; {
-		ended, _ = syscall.Wait4(-1, &status, 0, nil) // as PID 1, it also inherits orphans
+		ended, _ = syscall.Wait4(-1, &status, 0, nil)
 	}
-	errorOutput.end()
-	output.end()
 	if status.Signaled() {
-		os.Exit(128 + int(status.Signal()))
+		return 128 + int(status.Signal())
 	}
-	os.Exit(status.ExitStatus())
+	return status.ExitStatus()
 }
 
 // appendOwnLine appends one of the wrapper's lines, with its newline, as it must be written to standard output.
 func appendOwnLine(buffer, line []byte) []byte {
-	if isRelayed {
+	if isRelayed && len(line) <= maxMarkedBytes {
 		buffer = fmt.Appendf(buffer, "%s%d ", ownLineMark, len(line)-1)
 	}
 	return append(buffer, line...)
@@ -67,14 +78,20 @@ func appendOwnLine(buffer, line []byte) []byte {
 
 // relayedStream passes a pipe on in whole lines, because a value can be written in several parts.
 type relayedStream struct {
-	source, pipe, target *os.File
-	copying              sync.WaitGroup
-	unfinished           []byte
+	source, target *os.File
+	copying        sync.WaitGroup
+	unfinished     []byte
 }
 
-func newRelayedStream(target *os.File) *relayedStream {
+// newRelayedStream replaces a standard stream with a pipe.
+func newRelayedStream(descriptor int) *relayedStream {
 	source, pipe, err := os.Pipe()
-	s := &relayedStream{source: must(source, err), pipe: pipe, target: target}
+	target := must(syscall.Dup(descriptor))
+	s := &relayedStream{source: must(source, err), target: os.NewFile(uintptr(target), "output")}
+	syscall.CloseOnExec(target)
+	_ = syscall.Close(descriptor)
+	must(syscall.Dup(int(pipe.Fd()))) // it takes the lowest free descriptor; not every system has Dup2
+	_ = pipe.Close()
 	s.copying.Add(1)
 	go func() {
 		defer s.copying.Done()
@@ -93,13 +110,17 @@ func (s *relayedStream) end() {
 	_ = s.source.SetReadDeadline(time.Now())
 	s.copying.Wait()
 	if len(s.unfinished) > 0 {
-		_, _ = s.target.WriteString(redactSecrets(string(s.unfinished)) + "\n")
+		_, _ = s.target.WriteString(redactLine(string(s.unfinished)) + "\n")
 	}
 }
 
 func (s *relayedStream) copyLines(chunk []byte) {
+	s.unfinished = append(s.unfinished, chunk...)
+	if !bytes.ContainsRune(chunk, '\n') && len(s.unfinished) <= maxUnfinishedBytes {
+		return
+	}
 	var output, printed []byte
-	for line := range bytes.Lines(append(s.unfinished, chunk...)) {
+	for line := range bytes.Lines(s.unfinished) {
 		mark := bytes.LastIndex(line, []byte(ownLineMark))
 		length, ownLine, _ := bytes.Cut(line[mark+1:], []byte(" "))
 		switch {
@@ -108,7 +129,7 @@ func (s *relayedStream) copyLines(chunk []byte) {
 		case mark >= 0 && string(length) == strconv.Itoa(len(ownLine)-1):
 			output, printed = append(output, ownLine...), append(printed, line[:mark]...)
 		default:
-			output, printed = append(output, redactSecrets(string(printed)+string(line))...), nil
+			output, printed = append(output, redactLine(string(printed)+string(line[:len(line)-1]))+"\n"...), nil
 		}
 	}
 	if len(printed) > maxUnfinishedBytes {

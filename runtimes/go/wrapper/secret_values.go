@@ -11,29 +11,85 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode/utf8"
 )
 
 // Removes the values of the function's secrets from errors and logs.
 // runtimes/python/wrapper/secret_values.py explains the rules.
 
-const minSecretCharacters = 8
+const (
+	redactedMark        = "[redacted]"
+	minSecretCharacters = 8
+	minPieceCharacters  = 16
+	jsonStringPattern   = `"[^"\\]*(?:\\.[^"\\]*)*"`
+)
 
-var secretSpellings = listSecretSpellings()
+var (
+	secretSeparators = []string{" \t\n\v\f\r,;|\"'()<>[]{}", "=&:", "/?#@."}
+	urlPartPatterns  = []string{`://[^/:@]*:([^/]+)@`, `(?:http|ws)s?://[^/?,;\s]+([/?]\S+)`}
+	secretSpellings  = listSecretSpellings()
+	secretReplacer   = newSecretReplacer()
+	jsonToken        = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(jsonStringPattern + `|(?:[-+.\w]|\[redacted\])+`)
+	})
+)
 
-// redactSecrets returns a text without the values of secrets.
+// redactSecrets returns a text without the values of secrets. The cost does not grow with their number.
 func redactSecrets(text string) string {
-	for _, spelling := range secretSpellings {
-		text = strings.ReplaceAll(text, spelling, "[redacted]")
+	if len(secretSpellings) == 0 {
+		return text
 	}
-	return text
+	return secretReplacer.Replace(text)
 }
 
-// listSecretSpellings returns the forms in which errors quote the values, longest first.
+// redactLine is like redactSecrets, but a JSON object stays one.
+func redactLine(line string) string {
+	redacted := redactSecrets(line)
+	if redacted == line || line[0] != '{' || !json.Valid([]byte(line)) {
+		return redacted
+	}
+	if encoded := encodeRedacted(redacted); encoded[0] == '{' {
+		return encoded
+	}
+	return string(appendString([]byte(`{"message": `), redacted)) + "}"
+}
+
+// redactJSON is like redactSecrets for a JSON value, which stays one.
+func redactJSON(encoded string) string {
+	if redacted := redactSecrets(encoded); redacted != encoded {
+		return encodeRedacted(redacted)
+	}
+	return encoded
+}
+
+// encodeRedacted returns redacted JSON with a string for each redacted number or object. If that is invalid, it returns
+// the whole text as a string.
+func encodeRedacted(redacted string) string {
+	quoted := jsonToken().ReplaceAllStringFunc(redacted, func(token string) string {
+		if token[0] != '"' && strings.Contains(token, redactedMark) {
+			return `"` + token + `"`
+		}
+		return token
+	})
+	if json.Valid([]byte(quoted)) {
+		return quoted
+	}
+	return string(appendString(nil, redacted))
+}
+
+func newSecretReplacer() *strings.Replacer {
+	var pairs []string
+	for _, spelling := range secretSpellings {
+		pairs = append(pairs, spelling, redactedMark)
+	}
+	return strings.NewReplacer(pairs...)
+}
+
+// listSecretSpellings returns the forms in which errors quote the values and their parts, longest first.
 func listSecretSpellings() (spellings []string) {
 	for name := range strings.SplitSeq(os.Getenv("KNATIVE_LAMBDA_SECRETS"), ",") {
-		value := os.Getenv(name)
-		for _, part := range slices.Concat([]string{value}, strings.Split(value, "\n"), listURLParts(value)) {
+		for _, part := range listSecretParts(os.Getenv(name)) {
 			if part = strings.TrimSpace(part); utf8.RuneCountInString(part) >= minSecretCharacters {
 				quoted := strconv.Quote(part)
 				spellings = append(spellings, part, quoted[1:len(quoted)-1], url.QueryEscape(part), url.PathEscape(part))
@@ -46,15 +102,33 @@ func listSecretSpellings() (spellings []string) {
 	return slices.Compact(spellings)
 }
 
-// listURLParts returns a URL's password, and its path with the query.
-func listURLParts(value string) (parts []string) {
-	if !strings.Contains(value, "://") {
+// listSecretParts returns what is redacted of a value, if it is long enough.
+func listSecretParts(value string) []string {
+	if value == "" {
 		return nil
 	}
-	for _, pattern := range []string{`://[^/:@]*:([^/]+)@`, `^(?:http|ws)s?://[^/?]+([/?]\S+)`} {
-		if match := regexp.MustCompile(pattern).FindStringSubmatch(value); match != nil {
-			parts = append(parts, match[1])
+	parts, pieces := append(strings.Split(value, "\n"), value), []string{value}
+	for _, quoted := range regexp.MustCompile(jsonStringPattern).FindAllString(value, -1) {
+		var text string
+		_ = json.Unmarshal([]byte(quoted), &text) // it stays empty if it is not JSON
+		pieces = append(pieces, text)
+	}
+	for _, separators := range secretSeparators {
+		for _, piece := range pieces {
+			if strings.ContainsAny(piece, separators) {
+				pieces = append(pieces, strings.FieldsFunc(piece, func(r rune) bool { return strings.ContainsRune(separators, r) })...)
+			}
 		}
 	}
-	return parts
+	for _, pattern := range urlPartPatterns {
+		urlPart := regexp.MustCompile(pattern)
+		for _, piece := range pieces {
+			if match := urlPart.FindStringSubmatch(piece); match != nil {
+				decoded, _ := url.PathUnescape(match[1])
+				parts = append(parts, match[1], decoded)
+			}
+		}
+	}
+	isShort := func(piece string) bool { return utf8.RuneCountInString(piece) < minPieceCharacters }
+	return append(parts, slices.DeleteFunc(pieces, isShort)...)
 }

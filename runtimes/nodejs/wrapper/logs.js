@@ -5,7 +5,7 @@
 const { format } = require('node:util');
 const { isError, stackOf, formatError } = require('./error_texts');
 const { writeOwnLines } = require('./redacted_output');
-const { redactSecrets } = require('./secret_values');
+const { redactJson, redactSecrets } = require('./secret_values');
 const { LEVELS } = require('./settings');
 
 const RESERVED_FIELDS = new Set(['timestamp', 'level', 'message', 'logger', 'service', 'third_party_id', 'parser_id']);
@@ -155,7 +155,7 @@ function extraFields(fields, reserved, withoutDuration) {
 function encode(value) {
   if (typeof value === 'string') return quoted(redactSecrets(value));
   try {
-    return JSON.stringify(value, jsonReplacer) ?? quoted(String(value));
+    return redactJson(JSON.stringify(value, jsonReplacer) ?? quoted(String(value)));
   } catch {
     return quoted(redactSecrets(format(value))); // it has circular references
   }

@@ -5,29 +5,32 @@
 
 const fs = require('node:fs');
 
-// start.sh has moved the options. They are restored before the secrets are read, because they can be one.
+// With secrets, start.sh has moved the options. They are restored before the secrets are read, because they can be one.
 const CHILD_OPTIONS = process.env.KNATIVE_LAMBDA_NODE_OPTIONS;
 delete process.env.KNATIVE_LAMBDA_NODE_OPTIONS;
 if (CHILD_OPTIONS) process.env.NODE_OPTIONS = CHILD_OPTIONS;
 
-const { BYTE_SPELLINGS, HAS_SECRETS, redactBytes } = require('./secret_values');
+const { SPELLINGS, redactLine } = require('./secret_values');
 
 const MARK = '\x1e';
 const OWN_LINE = new RegExp(`${MARK}(\\d+) ([^${MARK}]*)$`);
-const MAX_UNFINISHED_BYTES = 256 * 1024;
+const MAX_UNFINISHED_BYTES = 8 * 1024 * 1024;
+const MAX_MARKED_BYTES = MAX_UNFINISHED_BYTES / 2;
 const MAX_PIPE_BYTES = 1024 * 1024;
+// The ends of the named pipes that start.sh has opened. Those of `spawn` are sockets, which a program cannot open as /dev/stdout.
+const [OUTPUT_PIPE, ERROR_PIPE, OUTPUT_SOURCE, ERROR_SOURCE] = [3, 4, 5, 6];
 const FORWARDED = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'];
 const IS_RELAYED = 'KNATIVE_LAMBDA_RELAYED' in process.env;
 delete process.env.KNATIVE_LAMBDA_RELAYED;
 
 /** Run the runtime in a child process if the function has secrets. Return whether this process is now the relay. */
 function startRelay() {
-  if (IS_RELAYED || !(HAS_SECRETS || CHILD_OPTIONS)) return false;
+  if (CHILD_OPTIONS === undefined) return false;
   const { constants } = require('node:os');
-  const [output, errors] = openPipes().map((pipe, index) => new Stream(pipe, index + 1));
+  const [output, errors] = [new Stream(OUTPUT_SOURCE, 1), new Stream(ERROR_SOURCE, 2)];
   const child = require('node:child_process').spawn(process.execPath, [...process.execArgv, ...process.argv.slice(1)], {
     env: { ...process.env, KNATIVE_LAMBDA_RELAYED: '1' },
-    stdio: ['inherit', output.pipe, errors.pipe],
+    stdio: ['inherit', OUTPUT_PIPE, ERROR_PIPE],
   });
   for (const signal of FORWARDED) process.on(signal, () => child.kill(signal));
   child.on('exit', (status, signal) => {
@@ -40,18 +43,11 @@ function startRelay() {
 
 /** Write the wrapper's own lines to standard output, in one system call, so that they never interleave with prints. */
 function writeOwnLines(text) {
-  const mark = (line) => `${MARK}${Buffer.byteLength(line) - 1} ${line}`;
+  const mark = (line) => {
+    const length = Buffer.byteLength(line) - 1;
+    return length <= MAX_MARKED_BYTES ? `${MARK}${length} ${line}` : line;
+  };
   writeAll(1, Buffer.from(IS_RELAYED ? text.replace(/[^\n]*\n/g, mark) : text));
-}
-
-/** Return two named pipes. Those of `spawn` are sockets, which a program cannot open as /dev/stdout. */
-function openPipes() {
-  const folder = fs.mkdtempSync(`${require('node:os').tmpdir()}/output-`);
-  const paths = [`${folder}/1`, `${folder}/2`];
-  require('node:child_process').execFileSync('mkfifo', paths);
-  const pipes = paths.map((path) => [fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NONBLOCK), fs.openSync(path, 'w')]);
-  fs.rmSync(folder, { recursive: true });
-  return pipes;
 }
 
 /** Passes a pipe on in whole lines, because a value can be written in several parts. */
@@ -60,8 +56,8 @@ class Stream {
   #target;
   #unfinished = '';
 
-  constructor([source, pipe], target) {
-    [this.#source, this.pipe, this.#target] = [source, pipe, target];
+  constructor(source, target) {
+    [this.#source, this.#target] = [source, target];
     new (require('node:net').Socket)({ fd: source, writable: false }).on('data', (bytes) => this.#copy(bytes));
   }
 
@@ -73,11 +69,13 @@ class Stream {
     } catch {
       // the pipe is empty
     }
-    if (this.#unfinished) this.#write(redactBytes(`${this.#unfinished}\n`));
+    if (this.#unfinished) this.#write(`${redactLine(this.#unfinished)}\n`);
   }
 
   #copy(bytes) {
-    const lines = (this.#unfinished + bytes.toString('latin1')).split('\n');
+    this.#unfinished += bytes.toString('latin1');
+    if (!bytes.includes('\n') && this.#unfinished.length <= MAX_UNFINISHED_BYTES) return;
+    const lines = this.#unfinished.split('\n');
     const rest = lines.pop();
     let [output, printed] = ['', ''];
     for (const line of lines) {
@@ -86,14 +84,14 @@ class Stream {
         output += `${marked[2]}\n`;
         printed += line.slice(0, marked.index);
       } else {
-        output += redactBytes(`${printed}${line}\n`);
+        output += `${redactLine(printed + line)}\n`;
         printed = '';
       }
     }
     this.#unfinished = printed + rest;
     if (this.#unfinished.length > MAX_UNFINISHED_BYTES) {
-      const kept = Math.max(...BYTE_SPELLINGS.map((spelling) => spelling.length)); // the end may be the start of a value
-      const redacted = redactBytes(this.#unfinished);
+      const kept = SPELLINGS.reduce((longest, { length }) => Math.max(longest, length), 1); // the end may be the start of a value
+      const redacted = redactLine(this.#unfinished);
       output += redacted.slice(0, -kept);
       this.#unfinished = redacted.slice(-kept);
     }

@@ -5,6 +5,7 @@ own modules.
 """
 
 import os
+import signal
 import sys
 from importlib import import_module
 from types import ModuleType
@@ -12,6 +13,9 @@ from types import ModuleType
 _NAME = "knative-lambda"
 
 if __name__ == "__main__":
+    # The shell of start.sh makes its background command ignore these, which child processes would inherit.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    signal.signal(signal.SIGQUIT, signal.SIG_DFL)
     package = ModuleType(_NAME)
     package.__path__ = [os.path.dirname(os.path.abspath(__file__))]
     sys.modules[_NAME] = package

@@ -24,7 +24,7 @@ from typing import Any
 
 from . import own_loggers, printed_lines, redacted_output
 from .context import Context, current, current_invocation
-from .secret_values import HAS_SECRETS, redact_secrets
+from .secret_values import HAS_SECRETS, REDACTED, redact_line, redact_secrets
 from .settings import Settings
 
 FLUSH_SECONDS = 0.02
@@ -170,7 +170,7 @@ class RootHandler(LineHandler):
         if self.formatter not in (None, self._json_formatter):
             with contextlib.suppress(Exception):
                 formatted, context = super().format(_with_request_id(record)), current_invocation()
-                if text := _hide_tokens(redact_secrets(formatted)).rstrip("\n"):
+                if text := _hide_tokens(redact_line(formatted)).rstrip("\n"):
                     return printed_lines.add_id(text, context) if context else text
         return self._json_formatter.format(record)
 
@@ -315,6 +315,8 @@ def _make_serializable(value: Any, ancestors: tuple[int, ...]) -> Any:
         return redact_secrets(value)
     if isinstance(value, float) and not math.isfinite(value):
         return str(value)
+    if isinstance(value, int | float) and REDACTED in (text := _safe_str(value)):
+        return text
     if not isinstance(value, dict | list | tuple):
         return value
     if id(value) in ancestors or len(ancestors) == _MAX_DEPTH:

@@ -10,7 +10,7 @@ import logging
 import sys
 from typing import Any
 
-from .secret_values import HAS_SECRETS, redact_secrets
+from .secret_values import HAS_SECRETS, redact_line, redact_secrets
 
 _FUNCTION = "function"
 NAMES = (_FUNCTION, "wrapper", "wrapper.handlers", "wrapper.server")
@@ -95,7 +95,7 @@ def _apply_filters(record: logging.LogRecord, filterer: logging.Filterer) -> log
 def _redact(record: logging.LogRecord) -> None:
     """Remove secrets from a record for the function's own handlers. A record without any stays as it is."""
     message = record.getMessage()
-    if (redacted := redact_secrets(message)) != message:
+    if (redacted := redact_line(message)) != message:
         record.msg, record.args = redacted, ()
     if record.exc_info:
         stack = logging.Formatter().formatException(record.exc_info)

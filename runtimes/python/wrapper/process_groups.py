@@ -47,7 +47,7 @@ class ProcessGroup:
         return [self.id]
 
     def contains(self, process: int) -> bool:
-        """Return whether a process is running in the group. Orphaned zombies stay in a container."""
+        """Return whether a process is running in the group. A zombie may not be reaped yet."""
         try:
             with open(f"/proc/{process}/stat", "rb") as file:
                 state, _parent, group, *_ = file.read().rpartition(b")")[2].split()

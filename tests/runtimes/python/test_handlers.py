@@ -1,14 +1,13 @@
 """Tests Python-specific behavior: the main thread, child processes, signals and exit handlers."""
 
 import contextlib
-import os
-import signal
 import time
 
 import pytest
 
 from tests.runtimes.conftest import side_by_side
 from tests.runtimes.process import PERMANENT
+from tests.support.waiting import eventually
 
 
 @pytest.fixture
@@ -289,9 +288,9 @@ def test_pause_of_the_process_does_not_make_a_handler_stuck(run):
     """A throttled container notices a timeout late. The handler still gets its grace period."""
     function = run(PAUSES, TIMEOUT_SECONDS="0.2")
     call = function.send_later({})
-    os.waitid(os.P_PID, function.process.pid, os.WSTOPPED)
+    eventually(lambda: function.wrapper.status() == "stopped")
     time.sleep(0.8)  # the length of the pause: more than the timeout and the grace period together
-    function.process.send_signal(signal.SIGCONT)
+    function.wrapper.resume()
 
     assert call.result().status in (200, 504)
     assert function.stop() == 0

@@ -3,18 +3,17 @@
 // Command launcher starts the program with a function's handler: `launcher PROGRAM`.
 //
 // The relay that redacts the program's output must be another program. Otherwise it would initialize the function's
-// packages a second time.
+// packages a second time. Without secrets, the launcher stays too, because the program could not reap orphans without
+// taking the exit statuses of the function's own children.
 package main
 
 import (
-	"log"
 	"os"
-	"syscall"
 
 	"knative-lambda/wrapper"
 )
 
 func main() {
 	wrapper.StartRelay(os.Args[1], os.Args[1:])
-	log.Fatal(syscall.Exec(os.Args[1], os.Args[1:], os.Environ()))
+	os.Exit(wrapper.Supervise(os.Args[1], os.Args[1:]))
 }
