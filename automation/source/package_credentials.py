@@ -22,7 +22,12 @@ _TOKEN: Final = re.compile(
     r"(?:\s*+[=:]|[^\S ]*+ )\s*+[\"']?(?!\$)[^\s\"']",
     re.MULTILINE,
 )
-_URL: Final = re.compile(r"""https?://([^\s/:"']*+):([^\s/@"']++)@""")
+_URL: Final = re.compile(
+    r"""https?://(?P<user>(?:\$\{[^\s/}]*+\}|\$(?!\{)|[^\s/:?#,"'$])*)(?::(?P<password>[^\s/@"']*+))?@"""
+    r"""(?=[^\s/"']*+/?(?P<owner>[^\s/"']*+))"""
+)
+_PUBLIC_USERS: Final = frozenset({"", "git", "aws", "oauth2accesstoken", "VssSessionToken", "__token__"})
+"""The names that Git hosts and keyring plugins prescribe. Any other may be a token."""
 _PLACEHOLDER: Final = re.compile(r"\$\w+|[^$]*+\$[{(].*|\{.*\}|<.*>|%\w+%|%\(\w+\)s|\*+")
 _COMMENT: Final = re.compile(r"(?:^|\s)#.*")
 _PACKAGE_LINES: Final = {
@@ -36,7 +41,7 @@ _INCLUDE: Final = re.compile(r"(?m)^[ \t]*+(?:-[rc]|--requirement|--constraint)[
 def reject_plaintext_credentials(
     paths: Collection[str], scan: Callable[[Collection[str]], Iterable[tuple[str, bytes]]]
 ) -> None:
-    """Raise InvalidManifest for a token, or for a password in a URL. `scan` reads files."""
+    """Raise InvalidManifest for a token or a password, also in a URL. `scan` reads files."""
     pending, seen = set(filter(_configures_packages, paths)), set[str]()
     while pending:
         seen |= pending
@@ -44,11 +49,11 @@ def reject_plaintext_credentials(
         for path, content in scan(pending):
             folder, name = posixpath.split(path)
             text = content.decode(json.detect_encoding(content), "replace")
-            if (name in _NPM_SETTINGS and _TOKEN.search(text)) or _has_password(name, text):
+            if (name in _NPM_SETTINGS and _TOKEN.search(text)) or _has_credential(name, text):
                 raise InvalidManifest(
                     f"{display_path(path)} contains a plaintext token or password, which would be copied "
-                    "into the image; remove and revoke it; provide build credentials with the platform "
-                    "setting buildPackagesSecret"
+                    "into the image; remove and revoke it; a URL's user name counts as a token; provide "
+                    "build credentials with the platform setting buildPackagesSecret"
                 )
             included |= {posixpath.normpath(posixpath.join(folder, each)) for each in _INCLUDE.findall(text)}
         pending = {path for path in included - seen if path in paths}
@@ -60,13 +65,20 @@ def _configures_packages(path: str) -> bool:
     return name in _NPM_SETTINGS or (is_manifest and "node_modules" not in folders)
 
 
-def _has_password(name: str, text: str) -> bool:
+def _has_credential(name: str, text: str) -> bool:
     about_packages = _PACKAGE_LINES.get(name, _URL)
     lines = text.replace("\\\n", "").splitlines() if _URL.search(text) else ()
     return any(
-        # GitHub takes a token as the user's name, with this fixed password.
-        not _PLACEHOLDER.fullmatch(user if password == "x-oauth-basic" else password)  # noqa: S105
+        _is_credential(*url)
         for line in lines
         if about_packages.search(line)
-        for user, password in _URL.findall(_COMMENT.sub("", line))
+        for url in _URL.findall(_COMMENT.sub("", line))
     )
+
+
+def _is_credential(user: str, password: str, owner: str) -> bool:
+    # GitHub takes a token as the user's name, without a password or with this fixed one.
+    if password not in ("", "x-oauth-basic"):
+        return not _PLACEHOLDER.fullmatch(password)
+    # The clone URLs of Bitbucket and Azure DevOps repeat the repository's owner as the user.
+    return not (_PLACEHOLDER.fullmatch(user) or user in _PUBLIC_USERS or user == owner)

@@ -188,6 +188,12 @@ URL, TOKEN = "https://ci:s3cr%40t@packages.test/simple", "//a.b/:_authToken=abc"
     {"requirements.txt": f"-i {URL}".encode("utf-16")},
     {"requirements.txt": f"shop @ git+{URL}#egg=shop"},
     {"requirements.txt": "git+https://abc:x-oauth-basic@github.com/a/b"},
+    *(
+        {"pip.conf": f"index-url = https://{user}@packages.test"}
+        for user in ("s3cret", "s3cret:", "a@b.c:s3cret")
+    ),
+    {"package.json": '{"dependencies": {"a": "git+https://s3cret@github.com/a/b.git"}}'},
+    {"Dockerfile": "ENV GOPROXY=https://git@a.test,https://s3cret@b.test"},
     {"requirements/prod.txt": f"-i {URL}"},
     {"private.txt": f"-i {URL}", "requirements.txt": "-r private.txt\n-r requirements.txt"},
     {"pyproject.toml": f'[[tool.uv.index]]\nurl = "{URL}"'},
@@ -206,8 +212,15 @@ def test_rejects_plaintext_credentials(files):
 @cases(
     *(
         {"requirements.txt": f"-i https://{user}@packages.test:8443/simple"}
-        for user in ("${USER}:${PASS}", "ci:$PASS", "ci:${PASS:-}", "ci:<password>", "ci:****", "ci", "$A:")
+        for user in ("${USER}:${PASS}", "ci:$PASS", "ci:${PASS:-}", "ci:<password>", "ci:****", "$A:")
     ),
+    *(
+        {"pip.conf": f"index-url = https://{user}@a.test"}
+        for user in ("${A}", "${A:-}", "<a>", "oauth2accesstoken")
+    ),
+    {"requirements.txt": "git+ssh://git@a.test/b\ngit+ssh://ann@a.test/b\ngit+https://git@a.test/b@v1"},
+    {"package.json": '{"repository": "git+https://ann@bitbucket.org/ann/b", "a": "https://a.test/@b/c.tgz"}'},
+    {"pyproject.toml": 'urls = ["https://a.test?mail=ann@b.test", "https://social.test/@ann"]'},
     {"requirements.txt": "git+https://${TOKEN}:x-oauth-basic@github.com/a/b\ngit+https://a.test:1/b@v1"},
     {"requirements.txt": f"# for example -i {URL}"},
     {".npmrc": "//a.b/:_authToken=${TOKEN}"},
