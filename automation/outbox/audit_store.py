@@ -3,9 +3,9 @@
     runs/audit/all/{reverse time}/{tenant ID}/{hash of user}/{event ID}    the event's data
     runs/audit/tenants/{tenant}/…                                          empty; the same names by tenant
 
-The keys answer every filter, so a list reads only the events that it returns. Events can have a customer's
-names and reasons, so they are deleted with their tenant. The event of that deletion belongs to no tenant,
-because a stolen token could otherwise erase all its traces.
+The keys answer every filter, so a list reads only the events that it returns. They outlast their tenant,
+because a stolen token could otherwise erase its traces. No tenant can read them, so neither can a later one
+with the same ID.
 """
 
 import datetime
@@ -22,7 +22,6 @@ from components import stages
 from kn_common.system import System
 
 _INDEX: Final = TimeIndex("runs/audit/all/", "runs/audit/tenants/")
-TENANT_KEYS: Final = _INDEX.tenant_keys
 ENVIRONMENT: Final = "_environment"
 """Stands for the tenant of a change that has none. No tenant has this ID, so no function gets the event."""
 _READERS: Final = 8
@@ -50,7 +49,6 @@ class AuditStore:
     def add(self, event: Mapping[str, Any]) -> None:
         """Store a CloudEvent. Idempotent."""
         at, tenant_id = datetime.datetime.fromisoformat(event["time"]), event["subject"].partition("/")[0]
-        tenant_id = ENVIRONMENT if event["data"]["action"] == "tenant.delete" else tenant_id
         name = f"{reverse_timestamp(at)}/{tenant_id}/{_hash(event['data']['user'])}/{event['id']}"
         key, index_key = _INDEX.keys_for(name)
         self._objects.put(key, json.dumps({"id": event["id"], **event["data"]}).encode(), "application/json")

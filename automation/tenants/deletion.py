@@ -91,7 +91,7 @@ class TenantDeletions:
             await self.stage_manager.delete_secrets(tenant_id, stage)
         await self.delete_dead_letters(tenant)  # Before the runs, to which a purge adds entries.
         await self.delete_outcomes(tenant)
-        if is_final:  # Before the erasure, because audit events are stored when they are sent.
+        if is_final:
             await asyncio.to_thread(self._send_events, functions)
         # A run that is ending writes entries, which could not be found once its index is gone.
         if not await asyncio.to_thread(self._stop_runs, tenant, functions) or is_final:

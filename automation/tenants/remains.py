@@ -44,7 +44,7 @@ def list_remains(
         else f"its code in s3://{settings.source_bucket}/{naming.OWN_SOURCES}{tenant}/ and in the folders of "
         "its stages, because the stack did not create that bucket; delete it before you reuse the ID",
         "usage": f"the hourly usage of its functions, for {settings.tenants.usage_days} days",
-        "audit": f"the audit event of its deletion, for {settings.storage.context_days} days",
+        "audit": f"its audit events, which only operators can read, for {settings.storage.context_days} days",
         "images": f"its images in {settings.image_repository}{_describe_image_cleanup(settings)}, and layers "
         "in the build cache",
         "external": f"images that you pushed to {select_own_path(tenant, settings)}/ or to other registries, "

@@ -1,4 +1,4 @@
-"""Finds everything that the buckets hold of a tenant, apart from its stacks and the code of its revisions.
+"""Finds what the buckets hold of a tenant, apart from its stacks, its revisions' code and its audit events.
 
 An object is yielded after those that are found through it, so an interrupted deletion can start again. Shared
 indexes are listed in full, because earlier releases did not index everything by tenant.
@@ -16,7 +16,6 @@ from automation.concurrency.listings import ReadableBucket, TenantKeys
 from automation.durable import journal, open_runs
 from automation.invocations import delayed_events, signed_invocations
 from automation.logs import stored_logs
-from automation.outbox import audit_store
 from automation.plans import pending_plan_index
 from automation.provenance import chain
 from automation.quotas import stage_expiries
@@ -30,7 +29,6 @@ _GROUP_SIZE: Final = 1000
 _TENANT_KEYS: Final = (
     TenantKeys(naming.DELETED_SECRETS),
     TenantKeys(naming.REPLACED_FUNCTIONS),
-    *audit_store.TENANT_KEYS,
     *built_images.TENANT_KEYS,
     *chain.TENANT_KEYS,
     *delayed_events.TENANT_KEYS,

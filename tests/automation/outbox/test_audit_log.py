@@ -131,7 +131,7 @@ async def test_events_are_read_by_user_tenant_and_time(world):
     assert numbers(user="ann", after=after) == "0"
 
 
-async def test_only_the_deletion_outlasts_a_tenant(world):
+async def test_events_outlast_their_tenant(world):
     for change in (
         entry(),
         entry("acme..qa"),
@@ -143,4 +143,4 @@ async def test_only_the_deletion_outlasts_a_tenant(world):
     for key in chain.from_iterable(stored_data.find_keys(world.objects, "acme")):
         world.objects.delete(key)
 
-    assert (kept(world), len(list(world.objects.keys("runs/audit/")))) == ([("ann", "acme")], 2)
+    assert len(kept(world)) == len(kept(world, third_party_id="acme")) == 3

@@ -153,9 +153,10 @@ async def check_deletion(session, kn, *, kills):
         await kill_during_deletion(session)
     assert "not deleted: backups" in (await kn("tenant delete acme --yes")).err
 
-    assert await find_marker(session, "acme") == set()
+    assert [name for name in await find_marker(session, "acme") if "/runs/audit/" not in name] == []
     own_keys = [name for name in await read_everything(session) if re.search(r"/acme(\.\.|/|$)", name)]
-    assert own_keys == []
+    assert [name for name in own_keys if "/runs/audit/" not in name] == []
+    assert {"secret.set", "tenant.delete"} <= set((await kn("audit --tenant acme --limit 100")).out.split())
     assert await find_marker(session, "acme-2") >= kept
     await kn("tenant set acme")
     Path("acme/app/handler.py").write_text(APP % "new")
