@@ -20,6 +20,8 @@ Data = Mapping[str, bytes]
 MAX_VALUE_BYTES: Final = 127 * 1024
 """Linux cannot start a process with a variable of over 128 KiB, including its name."""
 
+_MIN_REDACTED_CHARACTERS: Final = 8
+"""The runtime wrappers leave shorter values in logs and errors."""
 _NEXT: Final = "next"
 """A new value that no function may read yet."""
 _PREVIOUS: Final = "previous"
@@ -51,6 +53,26 @@ def find_problem(value: bytes) -> str:
     except UnicodeDecodeError as error:
         return f"it is not UTF-8 (byte {error.start + 1}); save it as UTF-8, or encode it in base64"
     return ""
+
+
+def list_short_keys(values: Data) -> list[str]:
+    """Return the keys of the valid values that are too short to redact, sorted."""
+    return sorted(
+        key for key, value in values.items() if 0 < len(value.decode().strip()) < _MIN_REDACTED_CHARACTERS
+    )
+
+
+def describe_short_value(key: str) -> str:
+    """Return the warning for one of `list_short_keys`."""
+    return (
+        f"the value of {key} is too short to redact, so it can appear in logs and errors; use at least "
+        f"{_MIN_REDACTED_CHARACTERS} characters, or a plain variable if it is not confidential"
+    )
+
+
+def list_notes(values: Data) -> list[str]:
+    """Return the warnings for whoever sets these valid values."""
+    return [describe_short_value(key) for key in list_short_keys(values)]
 
 
 def user_keys(names: Iterable[str]) -> list[str]:

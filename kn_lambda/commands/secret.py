@@ -99,6 +99,8 @@ def _store(
 ) -> Exit:
     """Store values, wait for the restarts, and print the result with `fields`."""
     change = secret_rotation.store(service, secret, values, args, output)
+    for note in change.get("notes", ()):
+        output.warn(note)
     sizes = "; ".join(f"{key} ({secret_input.describe_size(value)})" for key, value in values.items())
     place, names = _describe_owner(secret.owner), [f"{secret.name}/{key}" for key in values]
     if args.plan:

@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final
 
 from automation.functions.texts import describe_unreadable
+from automation.secrets.secret_values import list_notes
 from kn_lambda.api.client import Service
 from kn_lambda.api.function_secrets import FunctionSecret, SecretOwner, ServiceSecret
 from kn_lambda.api.transport import build_path
@@ -42,7 +43,7 @@ def store(
         f"{secret} is written directly: no approval gate holds the value, and a failed restart does not "
         "restore the previous one"
     )
-    secret.write({key: value.encode() for key, value in values.items()})
+    secret.write(encoded := {key: value.encode() for key, value in values.items()})
     try:
         names = find_consumers(service, secret.owner, values)
     except CommandError as error:
@@ -55,7 +56,8 @@ def store(
         | ({} if args.no_restart or args.plan else _request_restart(service, name, values))
         for name in names
     ]
-    return {"id": None, "keys": sorted(values), "status": "applied", "gates": [], "restarts": restarts}
+    change = {"id": None, "keys": sorted(values), "status": "applied", "gates": [], "restarts": restarts}
+    return change | {"notes": list_notes(encoded)}
 
 
 @contextlib.contextmanager

@@ -125,7 +125,9 @@ class Deployment:
         """The folder of function.yaml, and the stage and the function that it is read for."""
         self._has_spec_input = bool(inputs.get("spec"))
         self._secret_values = secret_values(inputs)
-        self._secret_keys = store_values(connection, name, self._secret_values, dry_run=True)
+        self._secret_keys, notes = store_values(connection, name, self._secret_values, dry_run=True)
+        for note in notes:
+            progress.notify(f"warning: {note}")
         env = inputs.get("env", {})
         flags = _deploy_flags(
             folder=inputs["path"],
@@ -190,7 +192,7 @@ class Deployment:
         """Deploy the function, and return it when it is ready. `seconds` overrides the CLI's timeout."""
         connection, name, flags = self._connection, self._name, _deploy_flags()
         deadline = rollout.deadline(f"{seconds:.0f}s" if seconds else flags.timeout)
-        if store_values(connection, name, self._secret_values, dry_run=False) != self._secret_keys:
+        if store_values(connection, name, self._secret_values, dry_run=False)[0] != self._secret_keys:
             raise CommandError(
                 f"another update has just changed the secrets of {name}; try again", Exit.FAILED
             )

@@ -27,10 +27,10 @@ def secret_values(inputs: Properties) -> dict[str, str]:
 
 def store_values(
     connection: Connection, name: str, values: Mapping[str, str], *, dry_run: bool
-) -> dict[str, str]:
-    """Store the values that are new, and return the key for each variable. Raises CommandError."""
+) -> tuple[dict[str, str], list[str]]:
+    """Store the values that are new. Return the key for each variable, and notes. Raises CommandError."""
     if not values:
-        return {}
+        return {}, []
     response = connection.request(
         "POST",
         function_path(name, "secrets"),
@@ -38,7 +38,7 @@ def store_values(
         query={"dry_run": dry_run and "true"},
         headers={"Content-Type": "application/json"},
     )
-    return {key.split(".")[1]: key for key in response.json()["keys"]}
+    return {key.split(".")[1]: key for key in response.json()["keys"]}, response.field("notes") or []
 
 
 def has_values(connection: Connection, name: str, revisions: Collection[RevisionJson]) -> bool:

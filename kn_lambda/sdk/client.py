@@ -292,10 +292,14 @@ class Client(SupportMethods):
         *,
         stage: str = PRODUCTION,
         timeout: float = _WAIT_SECONDS,
-    ) -> None:
-        """Store secrets for a function or a tenant, and wait until the functions that use them restart."""
+    ) -> tuple[str, ...]:
+        """Store secrets for a function or a tenant, and wait until the functions that use them restart.
+
+        Returns notes, such as about a value that is too short to redact.
+        """
         path = _secrets_path(owner, stage)
         change = self._request("POST", path, {"values": dict(values)}, repeatable=False).json()
+        notes = tuple(change.get("notes", ()))
         for _ in poll(timeout):
             if change["status"] in _SECRETS_IN_PROGRESS:
                 change = self._transport.get(build_path("secret-changes", change["id"]))
@@ -311,6 +315,7 @@ class Client(SupportMethods):
         if failures or change["status"] != "applied":
             outcome = f"the change of secrets was {change['status'].replace('_', ' ')}"
             raise DeploymentFailed("; a restart failed: ".join([outcome, *failures]), code=change["status"])
+        return notes
 
     @translate_errors()
     def list_secrets(self, owner: str, *, stage: str = PRODUCTION) -> list[str]:

@@ -18,6 +18,7 @@ from automation.builds.uploads import CodeArchive
 from automation.concurrency import large_payloads
 from automation.errors import PlatformError
 from automation.events.size_limits import MAX_EVENT_BYTES
+from automation.events.string_formats import VARIABLE_NAME
 from automation.functions.conditions import Condition
 from automation.invocations.custom_events import CustomEventRouter
 from automation.invocations.function_lookups import FunctionLookups
@@ -27,6 +28,7 @@ from automation.invocations.subscribers import Subscribers
 from automation.ports import ObjectStore
 from automation.quotas.stage_expiries import Expiries
 from automation.secrets.function_secrets import FunctionSecrets
+from automation.secrets.secret_values import describe_short_value
 from automation.status.live_status import LiveStatus
 from automation.updates.event_queues import EventQueues
 from service.console.forms import identify_forms
@@ -183,6 +185,7 @@ class Console(ServiceDependencies):
             request.state.scope = requested_scope(request)
         scope = request.state.scope = values.pop("scope", request.state.scope)
         pending = Counter(map(scope.includes, request.state.pending_plans))
+        key = request.query_params.get("short", "")
         defaults = {
             "place": "functions",  # The active navigation entry.
             "holder": request.state.holder,
@@ -193,6 +196,8 @@ class Console(ServiceDependencies):
             "undecided": pending[True],
             "undecided_elsewhere": pending[False],
             "problems": problems_of(error),
+            # The form of a secret redirects to one of several pages.
+            "secret_warning": describe_short_value(key) if VARIABLE_NAME.accepts(key) else "",
         }
         response = page(request, template, error.status if error else 200, **defaults | values)
         if error:

@@ -6,7 +6,6 @@ the functions that will restart instead.
 """
 
 import asyncio
-import urllib.parse
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -23,7 +22,7 @@ from automation.secrets.function_secrets import secret_name_of
 from automation.secrets.secret_changes import IN_PROGRESS, SecretChange, Status
 from components.manifests.function_variables import RESERVED
 from service.console_pages.function_list import read_summaries
-from service.console_pages.responses import Console, redirect_to
+from service.console_pages.responses import Console, format_url, redirect_to
 from service.rest.secrets import owner_from_path, validate_values
 from service.routes.routing import Endpoint
 
@@ -76,11 +75,12 @@ async def store_secret(console: Console, request: Request, page: str) -> Respons
     change = await console.plan_api.secret_rotation.set_values(
         owner, values, request.state.holder.sender, restart=True, dry_run=False
     )
+    warning = {"short": key} if secret_values.list_short_keys(values) else {}
     if change.status is Status.PENDING_APPROVAL:
-        return redirect_to(f"/console/plans/{change.id}")
+        return redirect_to(format_url(f"/console/plans/{change.id}", **warning))
     # A change that restarts nothing has no record.
     result = {"change": change.id} if change.restarts else {"stored": key}
-    return redirect_to(f"{page}?{urllib.parse.urlencode(result)}")
+    return redirect_to(format_url(page, **result, **warning))
 
 
 async def load_secrets(console: Console, request: Request, owner: FunctionId) -> dict[str, Any]:

@@ -60,7 +60,7 @@ def endpoints(
         owner = owner_from_path(request)
         values, restart, is_versioned = _parse_request(await read_object(request, _EXAMPLE, _MAX_BODY_BYTES))
         validate_values(values)
-        keys = sorted(values)
+        keys, notes = sorted(values), _describe_notes(values)
         if is_versioned:
             stored = await secrets.inspect(owner, dict)
             versions = secret_values.choose_versions(stored, values)
@@ -68,7 +68,7 @@ def endpoints(
             current = stored.keys() - (await secrets.list_keys(owner))[1]
             values = {key: values[variable] for variable, key in versions.items() if key not in current}
         return JSONResponse(
-            _describe(await store(request, values, restart=restart), request) | {"keys": keys}
+            _describe(await store(request, values, restart=restart), request) | {"keys": keys} | notes
         )
 
     async def set_value(request: Request) -> Response:
@@ -79,12 +79,14 @@ def endpoints(
         if (
             change.status is Status.PENDING_APPROVAL
         ):  # Clients of this route take any success for a stored value.
-            raise ApprovalPending(
+            message = (
                 f"{key} is not stored: it is pending approval (gates: {', '.join(change.gates)}); "
-                f"have another user approve {change.id}, and then restart the functions that use the value",
-                details=(change.id,),
+                f"have another user approve {change.id}, and then restart the functions that use the value"
             )
-        return JSONResponse({"secret": secret_name_of(owner), "key": key})
+            raise ApprovalPending(
+                "; ".join([message, *secret_values.list_notes({key: value})]), details=(change.id,)
+            )
+        return JSONResponse({"secret": secret_name_of(owner), "key": key} | _describe_notes({key: value}))
 
     async def delete(request: Request) -> Response:
         owner, key, dry_run = (
@@ -148,6 +150,10 @@ def _find_problem(key: str, value: bytes) -> str:
         return f"key: {format_value(key)} is not allowed; allowed: {VARIABLE_NAME.allowed}"
     problem = secret_values.find_problem(value)
     return problem and f"the value of {key} is not allowed: {problem}"
+
+
+def _describe_notes(values: Mapping[str, bytes]) -> dict[str, Any]:
+    return {"notes": notes} if (notes := secret_values.list_notes(values)) else {}
 
 
 def _describe(change: SecretChange, request: Request) -> dict[str, Any]:

@@ -246,6 +246,8 @@ def test_failed_rollout_masks_secrets(stack):
     stack.write(SHOP.format(f'env={{"LONG": {long}, "SHORT": {short}}}'))
 
     assert "ValueError: [redacted] [secret]" in stack.run("up", fails=True)
+    assert "warning: the value of SHORT is too short to redact" in stack.printed
+    assert "the value of LONG" not in stack.printed
     for secret in ("quoted-by-the-error", "pin-471"):
         assert secret not in stack.printed + json.dumps(stack.functions())
 

@@ -29,6 +29,26 @@ async def test_secret_commands_need_no_cluster(world, terminal, monkeypatch):
     assert ((await kn("secret", "rm", "acme/hello", "API_KEY"))[0], stored) == (0, {})
 
 
+@pytest.mark.parametrize(("value", "is_short"), [("1234567", True), (" äöüäöüä ", True), ("12345678", False)])
+async def test_whoever_sets_a_short_value_is_told(world, terminal, monkeypatch, value, is_short):
+    kn, client = await terminal(world), client_for(world, ACME)
+    monkeypatch.setenv("KN_LAMBDA_TOKEN", ACME)
+    monkeypatch.setattr("kn_lambda.terminal.prompts.read_secret", lambda label, may_ask: value.encode())
+    values = {"PIN": value, "LONG": "long enough"}
+
+    responses = [
+        await client.put(f"{PATH}/PIN", content=value.encode()),
+        await client.post("/tenants/acme/secrets?dry_run=true", json={"values": values}),
+        *[await client.post(PATH, json={"values": values, "versioned": True}) for _ in range(2)],
+    ]
+    status, _, printed = await kn("secret", "set", "acme/hello", "PIN")
+
+    warning = "the value of PIN is too short to redact"
+    for response in responses:
+        assert [note.partition(",")[0] for note in response.json().get("notes", ())] == [warning] * is_short
+    assert (status, f"warning: {warning}" in printed) == (0, is_short)
+
+
 async def test_value_is_not_returned_or_logged(world, logged):
     client = client_for(world, ACME)
 

@@ -133,6 +133,15 @@ async def test_own_secret_is_stored_and_then_used(mia, world):
     assert_shows(await mia.get(SHARED), "DATABASE_URL not set api , nightly")
 
 
+@pytest.mark.parametrize(("value", "is_short"), [("1234567", True), ("12345678", False)])
+async def test_short_secret_gets_a_warning(mia, value, is_short):
+    for path in (SHARED, f"{PAGE}/secrets"):
+        page = await mia.post(path, data={"key": "PIN", "value": value})
+
+        assert_shows(page, "The secret PIN is stored.")
+        assert ("the value of PIN is too short to redact" in page.text) == is_short
+
+
 @pytest.mark.parametrize(("typed", "stored"), [("s3cret\r\n", b"s3cret"), ("a\r\nb\r\n", b"a\nb\n")])
 async def test_only_a_multiline_secret_keeps_its_last_line_break(mia, world, typed, stored):
     await mia.post(f"{PAGE}/secrets", data={"key": "KEY", "value": typed})
