@@ -25,10 +25,10 @@ from benchmarks.measure import Measured, cpu_seconds, options, percentiles, publ
 from components.manifests.function import START_EVENT
 from components.settings import tenant_quotas
 from local.api_tokens import tokens_file
-from local.client import SERVICES, Client
+from local.client import SERVICES, Client, presign
 from local.commands import CACHE, EXAMPLES
 from local.deploy import Deployment, Example
-from local.emulator.addresses import NAMESPACE, SOURCE_BUCKET, Addresses
+from local.emulator.addresses import NAMESPACE, Addresses
 from local.emulator.ports import Ports
 from local.event_recorder import EventRecorder
 from local.processes import SERVICE, Session
@@ -87,7 +87,7 @@ class Bench:
         for parser_id in parser_ids:
             filler = "".join(self._random.choices(string.ascii_letters, k=PARSER_BYTES - 60))
             code = f"DATA = '{filler}'\n\n\ndef handler(event):\n    return {{}}\n"
-            url = f"{self.addresses.storage}/{SOURCE_BUCKET}/global/parser/{parser_id}/parser.py"
+            url = presign(self.addresses, "PUT", f"/global/parser/{parser_id}/parser.py")
             async with self.http.put(url, data=code.encode()) as response:
                 response.raise_for_status()
         waiting = iter(parser_ids)

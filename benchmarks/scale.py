@@ -29,7 +29,7 @@ from benchmarks.measure import Measured, cpu_seconds, rss_mib, wait_until_idle
 from components import naming
 from kn_common.ports import reserve_port
 from local.deploy import TENANT
-from local.emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, SECRET_KEY, Addresses
+from local.emulator.addresses import CONTEXT_BUCKET, Addresses
 from local.emulator.ports import Ports
 from local.processes import PLATFORM, SERVICE, Session
 from local.settings import service_environment
@@ -97,8 +97,6 @@ def states_in_bucket() -> Iterator[tuple[dict[str, str], Ports]]:
             **UNLIMITED,
             "PULUMI_BACKEND_URL": f"s3://{CONTEXT_BUCKET}/{STATES}?endpoint=http://127.0.0.1:{storage}"
             "&use_path_style=true&region=local",
-            "AWS_ACCESS_KEY_ID": ACCESS_KEY,
-            "AWS_SECRET_ACCESS_KEY": SECRET_KEY,
         }
         yield settings, Ports(storage=storage)
 

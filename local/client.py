@@ -25,7 +25,7 @@ from kn_lambda.config.local_platforms import TOKEN
 from kn_lambda.config.settings import Settings
 from kn_lambda.project.project_files import list_files
 from local import stack_configuration
-from local.emulator.addresses import NAMESPACE, SOURCE_BUCKET, Addresses
+from local.emulator.addresses import ACCESS_KEY, NAMESPACE, SOURCE_BUCKET, Addresses, provide_storage_key
 
 TENANT = "demo"
 """The tenant of the examples."""
@@ -39,6 +39,18 @@ _BUILDS = "app.kubernetes.io/component=build"
 
 class ClientError(Exception):
     """An error response from the platform. The message includes the response body."""
+
+
+def presign(addresses: Addresses, method: str, path: str) -> str:
+    """Return a signed URL for a request to a path in the source bucket."""
+    from botocore.auth import S3SigV4QueryAuth
+    from botocore.awsrequest import AWSRequest
+    from botocore.credentials import Credentials
+
+    request = AWSRequest(method, f"{addresses.storage}/{SOURCE_BUCKET}{path}")
+    credentials = Credentials(ACCESS_KEY, provide_storage_key(Path(addresses.data)))
+    S3SigV4QueryAuth(credentials, "s3", "us-west-2").add_auth(request)
+    return str(request.url)
 
 
 class Client:
@@ -84,17 +96,20 @@ class Client:
 
         Returns the number of files. Raises CommandError if the folder is not a function.
         """
-        bucket = f"{self.addresses.storage}/{SOURCE_BUCKET}"
         prefix = source_prefix(parser_id)
         keys = {prefix + path: file for path, file in list_files(folder).items()}
-        for stale in await self._list_keys(bucket, prefix) - keys.keys():
-            await self._request("DELETE", f"{bucket}/{quote(stale)}")
+        for stale in await self._list_keys(prefix) - keys.keys():
+            await self._request("DELETE", presign(self.addresses, "DELETE", f"/{quote(stale)}"))
         for key, file in keys.items():
-            await self._request("PUT", f"{bucket}/{quote(key)}", data=file.read_bytes())
+            await self._request(
+                "PUT", presign(self.addresses, "PUT", f"/{quote(key)}"), data=file.read_bytes()
+            )
         return len(keys)
 
-    async def _list_keys(self, bucket: str, prefix: str) -> set[str]:
-        body = await self._request("GET", f"{bucket}?list-type=2&prefix={quote(prefix)}")
+    async def _list_keys(self, prefix: str) -> set[str]:
+        body = await self._request(
+            "GET", presign(self.addresses, "GET", f"?list-type=2&prefix={quote(prefix)}")
+        )
         return {html.unescape(key) for key in re.findall("<Key>(.*?)</Key>", body.decode())}
 
     async def send(

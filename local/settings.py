@@ -33,10 +33,10 @@ from local.emulator.addresses import (
     NETWORK_VARIABLES,
     PYTHON_IMAGE,
     REGISTRY,
-    SECRET_KEY,
     SOURCE_BUCKET,
     Addresses,
     provide_broker_key,
+    provide_storage_key,
 )
 
 
@@ -48,9 +48,12 @@ def service_environment(
     They come from the stack's settings, as in a cluster. Only what the emulator provides is replaced.
     """
     variables = (settings or stack_configuration.load().settings).variables()
+    storage_key = provide_storage_key(Path(addresses.data))
     return _inherited_variables() | {
         **{name: value for name, value in variables.items() if value},
         "MALLOC_ARENA_MAX": "2",  # Same value as in the image. See Dockerfile.
+        "AWS_ACCESS_KEY_ID": ACCESS_KEY,  # For a state backend in the object store.
+        "AWS_SECRET_ACCESS_KEY": storage_key,
         **to_variables(
             HttpVariables, host="127.0.0.1", port=port, api_tokens_file=str(write_token_list(addresses))
         ),
@@ -61,7 +64,7 @@ def service_environment(
             source_bucket=SOURCE_BUCKET,
             context_bucket=CONTEXT_BUCKET,
             access_key_id=ACCESS_KEY,
-            secret_access_key=SECRET_KEY,
+            secret_access_key=storage_key,
             uses_iam=False,
             registry=REGISTRY,
             monitor_image=MONITOR_IMAGE,

@@ -18,8 +18,8 @@ from local.emulator.addresses import (
     ENVIRONMENT,
     INGRESS_HOST,
     NAMESPACE,
-    SECRET_KEY,
     Addresses,
+    provide_storage_key,
 )
 from local.stack_configuration import OUTCOME_KEY, PROJECT, StackConfiguration
 
@@ -62,7 +62,8 @@ def up(addresses: Addresses, configuration: StackConfiguration, *, lost: bool = 
     from engine import Engine, FileBackend, StackNotFound, StackRef
     from engine.kubernetes import KubernetesProviders
 
-    secrets = {"storageSecretAccessKey": SECRET_KEY, OUTCOME_KEY: configuration.outcome_key}
+    storage_key = provide_storage_key(Path(addresses.data))
+    secrets = {"storageSecretAccessKey": storage_key, OUTCOME_KEY: configuration.outcome_key}
     providers = KubernetesProviders()
     try:
         engine = Engine(

@@ -12,7 +12,7 @@ from kn_lambda.platform_code import IS_CHECKOUT, ROOT
 from kn_lambda.terminal import hints
 from local.api_tokens import tokens_file
 from local.client import TENANT
-from local.emulator.addresses import Addresses
+from local.emulator.addresses import ACCESS_KEY, Addresses, provide_storage_key
 from service.auth import sign_in_links
 
 GATED_EXAMPLE: Final = "four-eyes"
@@ -28,7 +28,7 @@ _SAMPLE_FOLDER: Final = "mine"
 
 
 def labeled_addresses(addresses: Addresses) -> dict[str, str]:
-    """Return the addresses with their labels."""
+    """Return the addresses and keys with their labels."""
     return {
         "Broker (events)": addresses.broker,
         "control plane": addresses.service,
@@ -36,6 +36,8 @@ def labeled_addresses(addresses: Addresses) -> dict[str, str]:
         "functions (gateway)": addresses.gateway,
         **({"dead-letter queue": addresses.dead_letter_api} if addresses.dead_letter_api else {}),
         "object storage (S3)": addresses.storage,
+        "S3 access key": ACCESS_KEY,
+        "S3 secret key": provide_storage_key(Path(addresses.data)),
         "Kubernetes API": addresses.api,
         "logs and state": addresses.data,
     }

@@ -41,7 +41,7 @@ class Platform:
             endpoint_url=addresses["storage"],
             region_name="us-west-2",
             aws_access_key_id="local",
-            aws_secret_access_key="local-secret",  # noqa: S106 - the same on every local platform
+            aws_secret_access_key=(folder / "storage-key").read_text().strip(),
             config=Config(proxies={}, retries={"max_attempts": 1}),
         )
 

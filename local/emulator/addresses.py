@@ -33,6 +33,7 @@ Without them, AWS SDKs ask the instance metadata address for credentials, and HT
 system's proxy.
 """
 ACCESS_KEY, SECRET_KEY = "local", "local-secret"
+"""The keys of an object store that runs on its own. A platform has the secret of `provide_storage_key`."""
 _FILE = "addresses.json"
 OBJECTS = "objects.jsonl"
 """File in the data folder with the objects of the API server."""
@@ -48,6 +49,11 @@ def provide_secret(path: Path) -> str:
 def provide_broker_key(data: Path) -> str:
     """Return the secret that takes the place of a cluster's network policies around the Broker."""
     return provide_secret(data / "broker-key")
+
+
+def provide_storage_key(data: Path) -> str:
+    """Return the secret key of a platform's object store."""
+    return provide_secret(data / "storage-key")
 
 
 @dataclass(frozen=True, kw_only=True)

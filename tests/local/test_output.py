@@ -110,7 +110,7 @@ def test_shows_addresses_and_valid_commands(here, monkeypatch, is_made):
     Path("mine" if is_made else "other").mkdir()
     (_, link), *steps = next_steps(here)
     shown = {here.broker, here.service, here.gateway, here.storage, here.api, here.data, link.split("?")[0]}
-    assert set(labeled_addresses(here).values()) == shown
+    assert set(labeled_addresses(here).values()) == shown | {"local", Path("storage-key").read_text().strip()}
     assert "/console?third_party_id=demo#ticket=" in link
     assert Path("api-token").read_text().strip() not in link
     assert any("init mine" in command for _, command in steps) != is_made

@@ -14,7 +14,8 @@ import pytest
 from components.manifests.rabbitmq_topology import EVENTS, PUBLISHER_USER
 from components.settings import EVENT_TYPES, RESPONSES
 from kn_common.ports import reserve_port
-from local.emulator.addresses import NAMESPACE, SOURCE_BUCKET
+from local.client import presign
+from local.emulator.addresses import NAMESPACE
 from local.processes import Session
 from tests.docs.pages import blocks, read_page
 from tests.e2e.conftest import Scheduler
@@ -82,7 +83,7 @@ async def test_scheduler_builds_and_runs_a_parser(platform, exchange, scheduler,
 
     (code,) = blocks(GUIDE, "python")
     build_start, build_result, parser_start, parser_result = map(json.loads, blocks(GUIDE, "json"))
-    url = f"{platform.addresses.storage}/{SOURCE_BUCKET}/{folder}/parser/blocks/parser.py"
+    url = presign(platform.addresses, "PUT", f"/{folder}/parser/blocks/parser.py")
     (await asyncio.to_thread(httpx.put, url, content=code, timeout=60, trust_env=False)).raise_for_status()
 
     assert await request_callback(build_start) == build_result

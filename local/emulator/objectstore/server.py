@@ -21,7 +21,7 @@ _log = logging.getLogger(__name__)
 class ObjectStore(HttpServer):
     """Serves S3's path-style REST API from `root`. Buckets are subfolders, and keys are paths.
 
-    Requests may be anonymous or signed with the configured key pair. Each request is logged to `access_log`.
+    Requests must be signed with the configured key pair. Each request is logged to `access_log`.
     """
 
     def __init__(

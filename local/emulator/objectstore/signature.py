@@ -1,7 +1,6 @@
 """Verifies AWS Signature Version 4, in headers and presigned URLs.
 
-The local store allows anonymous requests, so signatures protect nothing here. They only show whether a client
-has the right keys. A trailer's signature is not verified, because its checksums are not either.
+A trailer's signature is not verified, because its checksums are not either.
 """
 
 import hashlib
@@ -23,7 +22,7 @@ _UNSIGNED = "UNSIGNED-PAYLOAD"
 
 
 def verify(request: Request, secrets: Mapping[str, str]) -> None:
-    """Raise S3Error unless a request is anonymous or correctly signed.
+    """Raise S3Error unless a request is correctly signed.
 
     `secrets` maps access keys to secret keys. A body with signed chunks is verified while it is read, by the
     request's `check_chunk`.
@@ -40,7 +39,7 @@ def verify(request: Request, secrets: Mapping[str, str]) -> None:
         credential, signed, signature, date, expires = (query.get(f"X-Amz-{name}", "") for name in names)
         payload = query.get("X-Amz-Content-Sha256", _UNSIGNED)
     else:
-        return
+        raise S3Error("AccessDenied", "the request is not signed; use the keys that `make run` prints")
     access_key, _, scope = credential.partition("/")
     if access_key not in secrets:
         raise S3Error("InvalidAccessKeyId", f"the access key {access_key[:64]!r} does not exist")

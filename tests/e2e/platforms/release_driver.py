@@ -34,6 +34,9 @@ VARIABLES = {
 
 
 async def _serve(data: Path, **options) -> None:
+    # Replicas of two releases share the storage, and those up to 0.7.0 know only this key.
+    data.mkdir(parents=True, exist_ok=True)
+    (data / "storage-key").write_text("local-secret")
     session = Session(
         data, data.parent / "cache", service_environment=VARIABLES, dead_letter_api=True, **options
     )

@@ -6,7 +6,6 @@ import pytest
 
 from local.client import JOBS, Client, selector
 from local.deploy import TENANT, Deployment, Example
-from local.emulator.addresses import ACCESS_KEY, SECRET_KEY
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from tests.automation.adapters.test_ecr import REGISTRY, address
@@ -24,8 +23,6 @@ async def client(tmp_path, address):
         "ECR_REGISTRY": REGISTRY,
         "AWS_ENDPOINT_URL_ECR": address,
         "AWS_SHARED_CREDENTIALS_FILE": str(role),
-        "AWS_ACCESS_KEY_ID": ACCESS_KEY,
-        "AWS_SECRET_ACCESS_KEY": SECRET_KEY,
     }
     session = Session(data=tmp_path / "data", cache=tmp_path / "cache", service_environment=settings)
     try:

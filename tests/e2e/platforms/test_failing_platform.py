@@ -12,8 +12,8 @@ import aiohttp
 import pytest
 
 from local.api_tokens import tokens_file
-from local.client import JOBS, SERVICES, TRIGGERS, Client, selector
-from local.emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, NAMESPACE, SECRET_KEY, SOURCE_BUCKET
+from local.client import JOBS, SERVICES, TRIGGERS, Client, presign, selector
+from local.emulator.addresses import CONTEXT_BUCKET, NAMESPACE
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from tests.e2e.platforms.flaky_proxy import FlakyProxy
@@ -42,7 +42,7 @@ class FlakyPlatform:
             proxy.share = share
 
     async def put(self, parser, version):
-        url = f"{self.session.addresses.storage}/{SOURCE_BUCKET}/global/parser/{parser}/parser.py"
+        url = presign(self.session.addresses, "PUT", f"/global/parser/{parser}/parser.py")
         async with self.http.put(url, data=f"def handler(event):\n    return {version}\n") as response:
             response.raise_for_status()
 
@@ -119,8 +119,6 @@ def settings_of(session, storage, api, broker):
     return {
         "S3_ENDPOINT": storage.url,
         "PULUMI_BACKEND_URL": f"s3://{CONTEXT_BUCKET}/states?{parameters}",
-        "AWS_ACCESS_KEY_ID": ACCESS_KEY,
-        "AWS_SECRET_ACCESS_KEY": SECRET_KEY,
         "KUBECONFIG": str(flaky),
         "BROKER_URL": broker.proxied_url(session.addresses.broker),
         "MAX_CONCURRENT_JOBS": "0",

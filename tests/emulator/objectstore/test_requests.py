@@ -5,6 +5,7 @@ import os
 import socket
 from contextlib import closing
 from http.client import HTTPConnection
+from urllib.parse import parse_qsl, quote, unquote_to_bytes
 
 import pytest
 from botocore.auth import SigV4Auth
@@ -28,13 +29,32 @@ def store(tmp_path_factory):
         yield running
 
 
+def sign(store, line, headers=None):
+    """Return the headers that sign a request with an unsigned body, unless it has its own signature."""
+    if "Authorization" in (headers or {}) or "AWSAccessKeyId" in line:
+        return {}
+    method, path = line.split()
+    path, _, query = path.partition("?")
+    request = AWSRequest(
+        method, store.url + quote(unquote_to_bytes(path)), params=dict(parse_qsl(query, True))
+    )
+    request.headers["x-amz-content-sha256"] = (headers or {}).get("x-amz-content-sha256", "UNSIGNED-PAYLOAD")
+    signer = SigV4Auth(Credentials("local", "local-secret"), "s3", "us-west-2")
+    signer._normalize_url_path = str  # S3 signs the path as it is.
+    signer.add_auth(request)
+    return dict(request.headers)
+
+
 @pytest.fixture
 def ask(store):
     """Sends a request given as `METHOD /path`, and returns the status, body and headers."""
 
-    def send(line, body=b"", headers=None):
+    def send(line, body=b"", headers=None, *, signs=True):
+        headers = (sign(store, line, headers) if signs and "X-Amz-Signature" not in line else {}) | (
+            headers or {}
+        )
         with closing(HTTPConnection("127.0.0.1", store.port, timeout=10)) as connection:
-            connection.request(*line.split(), body, headers or {})
+            connection.request(*line.split(), body, headers)
             response = connection.getresponse()
             return response.status, response.read(), response.headers
 
@@ -116,6 +136,9 @@ def test_signature_covers_key_path_and_time(store, ask):
     old = {"x-amz-date": "20200131T120000Z"}
     old["Authorization"] = "AWS4-HMAC-SHA256 Credential=local/x, SignedHeaders=host, Signature=0"
     for reason, response in [
+        (b"is not signed", ask("GET /code/a%20b", signs=False)),
+        (b"is not signed", ask("GET /code?list-type=2", signs=False)),
+        (b"is not signed", ask("PUT /code/a", BODY, signs=False)),
         (b"SignatureDoesNotMatch", ask(presigned().replace("a%20b", "b"))),
         (b"SignatureDoesNotMatch", ask(presigned(secret="nope"))),
         (b"InvalidAccessKeyId", ask(presigned(access="nobody"))),
@@ -147,7 +170,9 @@ def test_verifies_chunk_signatures(store, ask):
 @pytest.mark.parametrize(("body", "status"), [(b"whole", 200), (b"wh", 404)])
 def test_expect_continue_and_truncated_body(store, ask, body, status):
     with socket.create_connection(("127.0.0.1", store.port), timeout=10) as raw:
-        raw.sendall(b"PUT /code/a HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n")
+        headers = {"Host": f"127.0.0.1:{store.port}", "Content-Length": 5, "Expect": "100-continue"}
+        lines = (f"{name}: {value}\r\n" for name, value in (headers | sign(store, "PUT /code/a")).items())
+        raw.sendall(f"PUT /code/a HTTP/1.1\r\n{''.join(lines)}\r\n".encode())
         assert raw.recv(100).startswith(b"HTTP/1.1 100 Continue")
         raw.sendall(body)
         if status == 404:
