@@ -29,7 +29,7 @@ class ProcessGroup {
     return this.#signal(0) ? [this.id] : [];
   }
 
-  /** Return whether a process is running in the group. In a container, nothing reaps orphaned zombies. */
+  /** Return whether a process is running in the group. A zombie may not be reaped yet. */
   contains(pid) {
     try {
       const [state, , group] = fs.readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1).split(' ');

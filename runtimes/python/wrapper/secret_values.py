@@ -27,6 +27,8 @@ _JSON_TOKEN = rf"{_JSON_STRING}|(?:[-+.\w]|\[redacted\])+"
 _SAMPLE_LENGTH = 4
 _SAMPLE_STEP = _MIN_CHARACTERS - _SAMPLE_LENGTH + 1
 """With this distance between the samples of a text, one lies within the last characters of any spelling."""
+_MAX_UNINDEXED = 50
+"""Up to this number of spellings, a search for each is faster than taking samples."""
 _VALUES = [os.environ.get(name, "") for name in os.environ.get("KNATIVE_LAMBDA_SECRETS", "").split(",")]
 """Read before the function's code can change the environment."""
 HAS_SECRETS = any(len(value) >= _MIN_CHARACTERS for value in _VALUES)
@@ -36,15 +38,8 @@ def redact_secrets(text: str) -> str:
     """Return a text without the values of secrets. The cost does not grow with their number."""
     if not HAS_SECRETS:
         return text
-    index = _index_spellings()
-    found = {
-        spelling
-        for position in range(0, len(text), _SAMPLE_STEP)
-        if (sample := text[position : position + _SAMPLE_LENGTH]) in index
-        for offset, spelling in index[sample]
-        if text.startswith(spelling, position - offset)
-    }
-    for spelling in sorted(found, key=len, reverse=True):  # One may contain another.
+    spellings = list_spellings()
+    for spelling in _find_spellings(text) if len(spellings) > _MAX_UNINDEXED else spellings:
         text = text.replace(spelling, REDACTED)
     return text
 
@@ -63,8 +58,8 @@ def redact_line(line: str) -> str:
 
 
 @functools.cache
-def list_spellings() -> set[str]:
-    """Return the forms in which errors quote the values and their parts."""
+def list_spellings() -> list[str]:
+    """Return the forms in which errors quote the values, longest first, because one may contain another."""
     from urllib.parse import quote, quote_plus  # Imported lazily.
 
     spellings = set()
@@ -73,7 +68,7 @@ def list_spellings() -> set[str]:
         spellings |= {part, repr(part)[1:-1], repr(raw)[2:-1], json.dumps(part)[1:-1]}
         spellings |= {json.dumps(part, ensure_ascii=False)[1:-1]}
         spellings |= {quote(raw), quote(raw, safe=""), quote_plus(raw)}
-    return spellings
+    return sorted(spellings, key=len, reverse=True)
 
 
 def _list_parts(value: str) -> list[str]:
@@ -91,6 +86,19 @@ def _list_parts(value: str) -> list[str]:
     parts += [*in_urls, *map(unquote, in_urls)]
     parts += [piece for piece in pieces if len(piece) >= _MIN_PIECE_CHARACTERS]
     return [part for part in map(str.strip, parts) if len(part) >= _MIN_CHARACTERS]
+
+
+def _find_spellings(text: str) -> list[str]:
+    """Return the spellings that occur in a text, longest first."""
+    index = _index_spellings()
+    found = {
+        spelling
+        for position in range(0, len(text), _SAMPLE_STEP)
+        if (sample := text[position : position + _SAMPLE_LENGTH]) in index
+        for offset, spelling in index[sample]
+        if text.startswith(spelling, position - offset)
+    }
+    return sorted(found, key=len, reverse=True)
 
 
 @functools.cache

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from automation.functions.pod_status import start_failure
+from automation.functions.pod_status import _describe_termination, start_failure
 
 REASON = "parser cannot be imported: No module named 'web3'"
 
@@ -52,3 +52,10 @@ def test_crash_report_explains_exit_of_server():
 
 def test_record_inside_event_data_is_no_reason():
     assert find_reason(format_record("seen", "info", data=json.loads(format_record(REASON)))) == ""
+
+
+@pytest.mark.parametrize("notice", ["Killed", "Segmentation fault (core dumped)"])
+def test_notice_of_the_start_script_does_not_hide_the_last_line(notice):
+    termination = {"exitCode": 139, "message": f"decoding block 7\n{notice}\n"}
+
+    assert _describe_termination({}, termination) == ("signal SIGSEGV", "decoding block 7")

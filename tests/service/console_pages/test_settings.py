@@ -206,7 +206,9 @@ async def test_gate_holds_a_secret(make):
 
     response = await client.post(SHARED, data={"key": "KEY", "value": "s3cret"})
 
-    assert_shows(await client.get(response.headers["location"]), "four-eyes", "the secret KEY")
+    assert_shows(
+        await client.get(response.headers["location"]), "four-eyes", "the secret KEY", "too short to redact"
+    )
     assert (world.values["KEY"], world.revisions()) == (b"old", [1, 1])
 
 
