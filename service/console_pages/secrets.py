@@ -21,8 +21,9 @@ from automation.secrets import secret_values
 from automation.secrets.function_secrets import secret_name_of
 from automation.secrets.secret_changes import IN_PROGRESS, SecretChange, Status
 from components.manifests.function_variables import RESERVED
+from service.console.scope import format_url
 from service.console_pages.function_list import read_summaries
-from service.console_pages.responses import Console, format_url, redirect_to
+from service.console_pages.responses import Console, redirect_to
 from service.rest.secrets import owner_from_path, validate_values
 from service.routes.routing import Endpoint
 
