@@ -212,9 +212,7 @@ class PlannedEvent:
             yield SummaryLine(about="deletes", text=text, attention=True)
         own, variables = secret_name_of(self.before.function), self.before.configuration.secrets
         if kept := sorted({each.key for each in variables if each.secret == own} - ended):
-            text = (
-                f"its secrets {', '.join(kept)}, but no new function of this name gets them"
-            )
+            text = f"its secrets {', '.join(kept)}, but no new function of this name gets them"
             yield SummaryLine(about="keeps", text=text)
 
     def _superseded_lines(self) -> Iterator[SummaryLine]:
