@@ -190,7 +190,9 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     build_results = BuildResultEndpoint(service, deps.builds, deps.state)
     dead_letters = automation.held_events.dead_letters if deps.settings.triggers else None
     dropped = (
-        DroppedEvents(deps, automation.lookups, dead_letters, automation.readers) if dead_letters else None
+        DroppedEvents(deps.triggers, automation.lookups, dead_letters, automation.readers, deps.system)
+        if dead_letters
+        else None
     )
     events = EventEndpoints(
         service,

@@ -13,14 +13,15 @@ from automation.concurrency import large_payloads
 from automation.concurrency.requesters import PLATFORM, requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.dead_letters.model import REPLAY_COUNT_ATTRIBUTE, add_failure_attributes, failure_attributes
-from automation.dependencies import Dependencies
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.function_ids import is_function_id
 from automation.events.model import FunctionId
 from automation.invocations.custom_events import UNREACHABLE_STATUS, DeadLetterSink
 from automation.invocations.function_lookups import FunctionLookups
+from automation.invocations.function_triggers import FunctionTriggers
 from automation.outbox.sinks import EventRejected
 from components.manifests.function import start_source
+from kn_common.system import System
 
 _RETRY_SECONDS: Final = 60.0
 """The Trigger for custom events retries a copy within this time."""
@@ -30,10 +31,15 @@ class DroppedEvents:
     """Use it from one event loop only. `arrived_at` is the Unix time at which a copy's request began."""
 
     def __init__(
-        self, deps: Dependencies, lookups: FunctionLookups, sink: DeadLetterSink, threads: BoundedExecutor
+        self,
+        triggers: FunctionTriggers,
+        lookups: FunctionLookups,
+        sink: DeadLetterSink,
+        threads: BoundedExecutor,
+        system: System,
     ) -> None:
-        self._triggers = deps.triggers
-        self._system = deps.system
+        self._triggers = triggers
+        self._system = system
         self._lookups = lookups
         self._sink = sink
         self._threads = threads
