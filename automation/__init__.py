@@ -14,7 +14,8 @@
 
 The top-level modules belong to no single subject. `ports` has the interfaces to external systems, and the
 package `adapters` implements them. `assembly` connects the adapters into `dependencies`, and creates the
-components to which `app` dispatches events. All packages use `settings` and `errors`.
+components that `app` holds. `dispatcher` passes events to them, and `function_updates` applies changes.
+`service_hooks` has what the HTTP service attaches. All packages use `settings` and `errors`.
 
 Each package is described in its `__init__.py`, and .importlinter has the import rules.
 """

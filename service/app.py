@@ -111,7 +111,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     metrics, health = Metrics(lambda: automation.event_queues.stats), Health(check, survives_outages=True)
     event_quota = EventQuota(lambda: deps.quotas, time.monotonic)
     throttle, clients = Throttle(), Resources()
-    automation.charge_returned_events = charge_returned_events
+    automation.hooks.charge_returned_events = charge_returned_events
     data_access = functools.partial(
         DataAccess, live_status=automation.live_status, logs=automation.correlated_logs
     )
@@ -158,10 +158,10 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         automation.stored_tokens,
         allows_user_tokens=bool(settings.identity and settings.identity.tokens),
     )
-    automation.purge_dead_letters = functools.partial(
+    automation.hooks.purge_dead_letters = functools.partial(
         service.letters.purge_stage, Sessions(tokens, time.time)
     )
-    automation.function_queues = clients.add(
+    automation.hooks.function_queues = clients.add(
         HttpFunctionQueues(settings.dead_letters_url, Sessions(tokens, time.time))
     )
     if settings.dead_letters_url and not deps.dead_letters:
@@ -264,7 +264,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         The grace period starts when draining begins.
         """
         loop = asyncio.get_running_loop()
-        automation.process_build_result = functools.partial(build_results.report_from_thread, loop)
+        automation.hooks.process_build_result = functools.partial(build_results.report_from_thread, loop)
         try:
             yield
         finally:

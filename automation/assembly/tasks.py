@@ -231,18 +231,20 @@ def create_retention_tasks(deps: Dependencies) -> Iterator[PeriodicTask]:
 def create_periodic_tasks(automation: Automation, deps: Dependencies) -> list[PeriodicTask]:
     """Return the tasks that run without an event."""
     settings, clock = deps.settings, deps.clock
-    cleanup = create_stack_cleanup(deps, automation.process_observation, automation.report_build)
+    cleanup = create_stack_cleanup(
+        deps, automation.updates.process_observation, automation.updates.report_build
+    )
     unreported_builds = UnreportedBuilds(
         deps.builds,
         lambda function: deps.state(function).build,
         clock,
-        automation.report_build,
+        automation.updates.report_build,
         trusts_digests=not settings.tenants.isolation,
     )
     watcher = RolloutWatcher(
-        deps.rollouts, automation.process_observation, clock, deps.call_counts, deps.system
+        deps.rollouts, automation.updates.process_observation, clock, deps.call_counts, deps.system
     )
-    starter = BuildStarter(deps.builds, deps.build_queue, automation.admit_build, clock)
+    starter = BuildStarter(deps.builds, deps.build_queue, automation.updates.admit_build, clock)
     jobs = JobRunWatcher(
         cluster=deps.jobs,
         store=deps.runs,
@@ -254,7 +256,7 @@ def create_periodic_tasks(automation: Automation, deps: Dependencies) -> list[Pe
         broker=deps.broker,
     )
     rotation, rotation_seconds = automation.secret_rotation, secret_rotation.IDLE_SECONDS
-    replay_test_watcher = create_replay_test_watcher(deps, automation.end_replay_test)
+    replay_test_watcher = create_replay_test_watcher(deps, automation.updates.end_replay_test)
     held_expiry = held_event_expiry.HeldEventExpiry(
         deps, automation.held_events, automation.backlogs.count_dead_letters
     )
@@ -266,11 +268,11 @@ def create_periodic_tasks(automation: Automation, deps: Dependencies) -> list[Pe
         PeriodicTask("sweep", cleanup.run_once, CLEANUP_SECONDS),
         PeriodicTask(
             "interrupted updates",
-            create_reconciler(deps, automation.process_observation).run_once,
+            create_reconciler(deps, automation.updates.process_observation).run_once,
             RECONCILER_SECONDS,
         ),
         PeriodicTask(
-            "renewals", partial(deps.renewals.resume, automation.process_observation), RENEWAL_SECONDS
+            "renewals", partial(deps.renewals.resume, automation.updates.process_observation), RENEWAL_SECONDS
         ),
         PeriodicTask("reconciliation", unreported_builds.run_once, RECONCILE_SECONDS),
         PeriodicTask(ROLLOUTS, watcher.run_once, ROLLOUT_SECONDS, watcher.next_interval),
@@ -354,7 +356,9 @@ def create_periodic_tasks(automation: Automation, deps: Dependencies) -> list[Pe
     if settings.scans.image:
         tasks.append(
             PeriodicTask(
-                SCANS, create_image_scanner(deps, automation.process_observation).run_once, SCAN_SECONDS
+                SCANS,
+                create_image_scanner(deps, automation.updates.process_observation).run_once,
+                SCAN_SECONDS,
             )
         )
     if deps.workloads is not None and settings.deletes_images:

@@ -5,7 +5,7 @@ record its failure or to publish the events that it returns, continues after the
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, Final, Protocol
@@ -76,16 +76,9 @@ class InvocationHandler:
             return await self.signed_invocations.run_once(event.meta, partial(self._publish, event))
         return await self.signed_invocations.run_once(event.meta, partial(self._invoke, event))
 
-    def record_skipped_event(
-        self, code: str, function: FunctionId, attributes: Mapping[str, str], reason: str
-    ) -> None:
-        """Record a sample of the events that a function did not get. `code` is the cause."""
-        if entry := self.skipped_events.sample(code, function, attributes, reason):
-            self._start_follow_up(self.runs.add(entry))
-
     async def drain(self) -> None:
         """Wait for the follow-up of the invocations that have responded."""
-        await asyncio.gather(*self._follow_ups)
+        await asyncio.gather(*self._follow_ups, self.skipped_events.drain())
 
     async def _invoke(self, event: Invocation) -> Reply:
         is_scheduled = "schedule" in event.metadata and not event.waits

@@ -1,10 +1,12 @@
 """Records an event that a loop or a failed filter kept from a function, as a run that its status reports."""
 
+import asyncio
 from collections.abc import Mapping
 from typing import Final
 
 from automation.events.model import FunctionId
 from automation.runs.record import FAILURE_RESPONSE, Entry, TriggeringEvent
+from automation.runs.store import Runs
 from kn_common.expiring_cache import ExpiringCache
 from kn_common.system import System
 
@@ -13,20 +15,20 @@ INTERVAL_SECONDS: Final = 15.0
 
 
 class SkippedEvents:
-    """Selects the skipped events to record. Use it from one event loop only."""
+    """Use it from one event loop only."""
 
-    def __init__(self, system: System) -> None:
+    def __init__(self, runs: Runs, system: System) -> None:
+        self._runs = runs
         self._system = system
         self._recorded = ExpiringCache[tuple[FunctionId, str], bool](INTERVAL_SECONDS, system)
+        self._writes: set[asyncio.Task[None]] = set()
 
-    def sample(
-        self, code: str, function: FunctionId, attributes: Mapping[str, str], reason: str
-    ) -> Entry | None:
-        """Return the entry for an event that a function did not get, or None if there is a recent one."""
+    def record(self, code: str, function: FunctionId, attributes: Mapping[str, str], reason: str) -> None:
+        """Record an event that a function did not get, unless there is a recent one. `code` is the cause."""
         if self._recorded.get((function, code)):
-            return None
+            return
         self._recorded.put((function, code), True)
-        return Entry(
+        entry = Entry(
             kind=FAILURE_RESPONSE,
             function=function,
             event=TriggeringEvent.of(attributes),
@@ -36,3 +38,9 @@ class SkippedEvents:
             correlation_id=attributes.get("correlationid", ""),
             causation_id=attributes.get("causationid", ""),
         )
+        self._writes.add(write := asyncio.create_task(self._runs.add(entry)))
+        write.add_done_callback(self._writes.discard)
+
+    async def drain(self) -> None:
+        """Wait until the events are recorded."""
+        await asyncio.gather(*self._writes)

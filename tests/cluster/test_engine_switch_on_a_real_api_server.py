@@ -103,7 +103,7 @@ def create_meta() -> EventMeta:
 
 async def report_ready(automation: Automation, number: int) -> None:
     ready = RolloutObserved(number=number, ready=True, revision=f"revision-{number}")
-    await asyncio.to_thread(automation.process_observation, FUNCTION, ready)
+    await asyncio.to_thread(automation.updates.process_observation, FUNCTION, ready)
 
 
 async def deploy(automation: Automation, number: int, **options: Any) -> None:

@@ -238,7 +238,7 @@ async def test_function_lifecycle(automation: Automation, cluster: Cluster, tmp_
 
     await set_public(41, Public())
     ready = RolloutObserved(number=2, ready=True, revision="second")
-    await asyncio.to_thread(automation.process_observation, FUNCTION, ready)
+    await asyncio.to_thread(automation.updates.process_observation, FUNCTION, ready)
     assert len(cluster.of_function("domainmappings")) == 1
     await set_public(42, None)
     assert (cluster.of_function("domainmappings"), cluster.image()) == ([], built)

@@ -158,7 +158,9 @@ class ApplicationWorld(RestHarness):
         elif test and test.is_running:
             kind = "differs" if self._version_of(test.candidate)[0] in ("wrong", "crash") else "same"
             verdict = Verdict(groups=(Group(kind=kind, calls=1),))
-            self.automation.process_observation(function, ReplayTestEnded(id=test.id, verdict=verdict))
+            self.automation.updates.process_observation(
+                function, ReplayTestEnded(id=test.id, verdict=verdict)
+            )
         elif build and build.is_live:
             self.destination.pushed[build.image] = (
                 f"sha256:{hashlib.sha256(build.job_name.encode()).hexdigest()}"
@@ -170,7 +172,7 @@ class ApplicationWorld(RestHarness):
         return True
 
     def _observe(self, state, **status):
-        self.automation.process_observation(
+        self.automation.updates.process_observation(
             state.function, RolloutObserved(number=state.applied.number, **status)
         )
 

@@ -66,7 +66,7 @@ class World(Backends):
         deps.secret_storage = self._secrets
         deps.outbox = None  # Sending events doubles the writes. The fault simulation covers it.
         self._automation = create_automation(deps)
-        observe = self._automation.process_observation
+        observe = self._automation.updates.process_observation
         self._rollouts = RolloutWatcher(deps.rollouts, observe, deps.clock, self, self._process)
         self._tests = create_replay_test_watcher(deps, observe)
         self._reconciler = create_reconciler(deps, observe)
@@ -119,7 +119,7 @@ class World(Backends):
     def send(self, event, **meta):
         """Return the reply or the error."""
         event = replace(event, meta=replace(event.meta, **meta))
-        return self._call(lambda: self._automation.process_event(event))
+        return self._call(lambda: self._automation.updates.process_event(event))
 
     def reject(self, target, plan_id):
         self._call(lambda: self._deps.planner.reject(FUNCTIONS[target], plan_id, ApprovalOutcome()))

@@ -87,7 +87,7 @@ class ShopHarness(RestHarness):
         await self.send(self.build_complete(started, image_digest=digest))
         number = self.describe(function)["revision"]
         seen = RolloutObserved(number=number, ready=True, revision=f"{KNATIVE}{number}")
-        assert self.automation.process_observation(function, seen)
+        assert self.automation.updates.process_observation(function, seen)
         self.clock.now = datetime.datetime.now(datetime.UTC)
 
     def fail_call(

@@ -87,7 +87,7 @@ class StagesHarness(ShopHarness):
     def mark_ready(self, function):
         number = self.describe(function)["revision"]
         seen = RolloutObserved(number=number, ready=True, revision=f"{KNATIVE}{number}")
-        assert self.automation.process_observation(function, seen)
+        assert self.automation.updates.process_observation(function, seen)
 
     def record(self, function, subject, minutes_ago, ms=9, source="shop", type="page.extracted"):
         """Record a successful invocation."""

@@ -146,7 +146,7 @@ async def test_function_follows_a_tenant_record_that_another_tool_has_restored(w
     world.objects.delete(naming.TENANTS)
     world.parts.tenants.reload()
 
-    reconciler = create_reconciler(world.parts, world.automation.process_observation)
+    reconciler = create_reconciler(world.parts, world.automation.updates.process_observation)
     for _ in range(2):
         reconciler.run_once()
     world.ready()

@@ -178,7 +178,7 @@ async def test_build_from_before_the_isolation_finishes(make, tmp_path):
     world.observer.builds = lambda: [BuildObjects(earlier.job, (pod,))]
     world.destination.pushed[earlier.started["image_uri"]] = None  # The registry cannot be read.
     world.reconfigure(tenants=ISOLATED)
-    report = world.automation.report_build
+    report = world.automation.updates.report_build
     unreported = UnreportedBuilds(
         world.observer, world.latest_build, world.clock, report, trusts_digests=False
     )
@@ -191,7 +191,7 @@ async def test_build_from_before_the_isolation_finishes(make, tmp_path):
 async def test_lost_build_fails(world, mine):
     world.clock.forward(days=1)
     cleanup = create_stack_cleanup(
-        world.parts, world.automation.process_observation, world.automation.report_build
+        world.parts, world.automation.updates.process_observation, world.automation.updates.report_build
     )
 
     async with Client(world.app).lifespan():

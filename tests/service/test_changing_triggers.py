@@ -101,7 +101,7 @@ def test_deletion_waits_for_the_replicas_and_the_queue(has_other_replicas, queue
 
     assert time.monotonic() - began_at == pytest.approx(seconds, abs=0.1)
     assert "was being deleted" in find_loss(other if has_other_replicas else deleting, was_checked=True)
-    time.sleep(60)  # The deletion has failed.
+    time.sleep(61)  # The deletion has failed.
     assert not find_loss(deleting)
 
 

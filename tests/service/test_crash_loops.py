@@ -20,7 +20,7 @@ REVISION = "p1-00001"
 class Instance:
     def __init__(self, owner):  # noqa: F811
         self.owner, self.world, self.pod = owner, owner.world, None
-        self.world.automation.process_observation(
+        self.world.automation.updates.process_observation(
             self.world.function, RolloutObserved(number=1, ready=True, revision=REVISION)
         )
         for replica in owner.replicas:

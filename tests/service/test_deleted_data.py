@@ -35,8 +35,8 @@ class Platform(RestHarness):
         self.write_tokens(*TOKEN_FILE)
         self.app = create_app(self.automation, settings_of_app(api_tokens_file=self.tokens))
         self.purge = Mock()
-        self.automation.function_queues = Mock(purge_dead_letters=self.purge)
-        self.automation.function_queues.purge.return_value.overflow = 0
+        self.automation.hooks.function_queues = Mock(purge_dead_letters=self.purge)
+        self.automation.hooks.function_queues.purge.return_value.overflow = 0
 
     async def set_values(self, owner=PARSER, *, restart=False, **values):
         encoded = {key: value.encode() for key, value in values.items()}

@@ -36,7 +36,7 @@ async def world(make):
         final=True,
         message="no gvisor",
     )
-    world.automation.process_observation(PAYROLL, failed)
+    world.automation.updates.process_observation(PAYROLL, failed)
     world.cleanup.run_once()
     return world
 

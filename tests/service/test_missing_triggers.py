@@ -108,7 +108,7 @@ async def test_rejects_invocations_after_amqp_switch_until_reconciled(switched):
     event = structured(f"{TYPE_PREFIX}invoke.async", {"payload": 1}, subject=str(switched.function))
     assert (await client_of(switched).post_event(event)).status_code == 503
 
-    reconciler = create_reconciler(switched.parts, switched.automation.process_observation)
+    reconciler = create_reconciler(switched.parts, switched.automation.updates.process_observation)
     assert [reconciler.run_once() for _ in range(3)] == [0, 1, 0]
     assert (await client_of(switched).post_event(event)).status_code == 202
 

@@ -233,7 +233,7 @@ async def test_running_function_follows_the_key(make):
 
     def switch(tenants):
         world.reconfigure(tenants=tenants)
-        create_stack_cleanup(world.automation.deps, world.automation.process_observation).run_once()
+        create_stack_cleanup(world.automation.deps, world.automation.updates.process_observation).run_once()
         return world.cluster.the("ConfigMap")["data"]["BROKER_URL"], world.cluster.the("Trigger")["spec"][
             "subscriber"
         ].get("uri")

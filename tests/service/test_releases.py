@@ -445,7 +445,7 @@ async def test_scan_policy_applies_to_a_promotion(start):
     source = world.state("acme..staging/one")
     finding = Finding(id="CVE-1", package="openssl", severity="CRITICAL", fixed="2")
     scanned = ImageScanned(image=source.running_image, findings=(finding,))
-    world.automation.process_observation(source.function, scanned)
+    world.automation.updates.process_observation(source.function, scanned)
 
     err = (await world.kn("deploy one --from-stage staging", Exit.USAGE_ERROR)).err
 

@@ -73,7 +73,7 @@ class Platform(RestHarness):
                     {} if ready else {"failed_since": self.clock(), "final": True, "message": "it exits"}
                 )
                 observation = RolloutObserved(number=number, ready=ready, revision=f"r{number}", **failure)
-                self.automation.process_observation(function, observation)
+                self.automation.updates.process_observation(function, observation)
 
     async def step(self):
         return await self.automation.secret_rotation.continue_changes(lambda: False)

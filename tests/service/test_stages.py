@@ -344,7 +344,7 @@ async def test_only_a_temporary_stage_takes_its_dead_letters_along(make_world, p
 async def test_dead_letters_of_an_expired_stage_are_purged_ever_more_rarely(world):
     await deploy_all(world, "acme..pr-1/app", ttl=HOUR)
     await sweep(world, hours=1)
-    world.automation.purge_dead_letters = purge = AsyncMock()
+    world.automation.hooks.purge_dead_letters = purge = AsyncMock()
 
     for _ in range(120):
         await sweep(world, seconds=30)

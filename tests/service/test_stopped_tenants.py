@@ -67,9 +67,9 @@ async def test_resumption_on_a_full_cluster_starts_again_before_knative_gives_up
     await set_suspended(world, False)
     waiting = RolloutObserved(number=1, ready=False, lacks_capacity=True)
 
-    assert not world.automation.process_observation(world.function, waiting)
+    assert not world.automation.updates.process_observation(world.function, waiting)
     world.clock.forward(seconds=600)
-    world.automation.process_observation(world.function, waiting)
+    world.automation.updates.process_observation(world.function, waiting)
     assert "Service" not in list_kinds(world)
     await world.settle()
     assert ("Service" in list_kinds(world), world.starts.sent) == (True, [])
@@ -91,7 +91,7 @@ async def test_waiting_run_continues_on_its_own_revision(world):
 
     await set_suspended(world, False)
     assert world.container() == first != second
-    world.automation.process_observation(
+    world.automation.updates.process_observation(
         world.function, RolloutObserved(number=1, ready=True, revision="new")
     )
     assert (world.container(), called) == (second, [])

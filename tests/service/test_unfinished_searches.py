@@ -88,7 +88,7 @@ async def test_run_is_not_said_to_have_lost_its_event(client, world):
 async def test_deletion_searches_longer_and_ends_only_after_a_whole_pass(owner, world, program, background):
     def delete():
         if owner == "tenant":
-            return world.automation.delete_dead_letters("tp1")
+            return world.automation.hooks.delete_dead_letters("tp1")
         now = datetime.datetime.now(datetime.UTC)
         return asyncio.to_thread(world.automation.backlogs.purge_dead_letters, world.function, now)
 

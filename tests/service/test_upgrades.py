@@ -71,7 +71,7 @@ class Fleet(Platform):
                 self.do(verified(failure))
             elif test and test.is_running:
                 ended = ReplayTestEnded(id=test.id, verdict=self.verdicts.get(function, SAME))
-                self.automation.process_observation(function, ended)
+                self.automation.updates.process_observation(function, ended)
             elif state.rollout and state.rollout.step_at and not state.rollout.has_arrived:
                 self.clock.forward(seconds=60)
                 self.ready(function)
@@ -255,7 +255,7 @@ async def test_untested_upgrade_with_errors_is_rolled_back(world, write):
     world.settle()
 
     errors = RolloutObserved(number=2, ready=True, revision="r2", calls=40, failed_calls=9)
-    world.automation.process_observation(ONE, errors)
+    world.automation.updates.process_observation(ONE, errors)
     world.settle()
 
     entry = (await world.upgrade(f"one --to {NEW} --untested", Exit.FAILED))["one"]

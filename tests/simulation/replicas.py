@@ -122,11 +122,15 @@ class Replica:
         self.process = process
         self._queue = process.lock()
         self.automation = automation = create_automation(parts := platform.connect(process))
-        rollouts = RolloutWatcher(parts.rollouts, automation.process_observation, parts.clock, system=process)
-        replay_tests = create_replay_test_watcher(parts, automation.process_observation)
+        rollouts = RolloutWatcher(
+            parts.rollouts, automation.updates.process_observation, parts.clock, system=process
+        )
+        replay_tests = create_replay_test_watcher(parts, automation.updates.process_observation)
         self._repeat(rollouts.run_once, ROLLOUT_SECONDS)
         self._repeat(replay_tests.run_once, REPLAY_TEST_POLL_SECONDS)
-        self._repeat(create_reconciler(parts, automation.process_observation).run_once, RECONCILER_SECONDS)
+        self._repeat(
+            create_reconciler(parts, automation.updates.process_observation).run_once, RECONCILER_SECONDS
+        )
 
     def _repeat(self, run_once, seconds):
         def run():
@@ -144,7 +148,7 @@ class Replica:
         """Return the reply or the error. As in the control plane, a function's events are serialized."""
         with self._queue:
             try:
-                return self.automation.process_event(event)
+                return self.automation.updates.process_event(event)
             except PlatformError as error:
                 return error
 

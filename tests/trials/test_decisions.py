@@ -55,7 +55,7 @@ class ReplayTestWorld(World):
         return await self.send(self.build_complete(started, image_digest=OTHER_DIGEST))
 
     def end(self, verdict):
-        self.automation.process_observation(
+        self.automation.updates.process_observation(
             self.function, ReplayTestEnded(id=self.describe()["trial"]["id"], verdict=verdict)
         )
 
@@ -210,7 +210,7 @@ async def test_keeping_the_running_revision_says_what_it_discards(world):
 
 
 def watcher(world):
-    return create_replay_test_watcher(world.parts, world.automation.process_observation)
+    return create_replay_test_watcher(world.parts, world.automation.updates.process_observation)
 
 
 def terminated_status(code, message=""):

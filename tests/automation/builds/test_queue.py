@@ -100,7 +100,7 @@ def test_queued_build_is_superseded_and_cleaned_up(end, world):
     assert world.latest_build().queued_at == since
     assert len(world.observer.jobs()) == len(world.contexts()) == 1
     world.do(end(world))
-    assert not world.automation.admit_build(world.function, first.fields["job_name"])
+    assert not world.automation.updates.admit_build(world.function, first.fields["job_name"])
     assert (world.observer.jobs(), world.contexts(), world.build_starter.run_once()) == ([], [], 0)
 
 
@@ -155,7 +155,9 @@ def test_orphan_job_does_not_block_queue(world):
 
 def test_busy_function_keeps_its_admission(world):
     start(world, "tp1/p1", "tp2/p1")
-    admit = Mock(wraps=world.automation.admit_build, side_effect=chain([StackBusy("x")], repeat(DEFAULT)))
+    admit = Mock(
+        wraps=world.automation.updates.admit_build, side_effect=chain([StackBusy("x")], repeat(DEFAULT))
+    )
     starter = BuildStarter(world.observer, world.parts.build_queue, admit, world.clock)
     assert (starter.run_once(), len(world.observer.given.jobs), starter.run_once()) == (1, 2, 1)
 

@@ -18,7 +18,7 @@ async def test_status_shows_scheduling_reason_and_offers_retry(make_world):
     assert status_of(world.describe()).first(Reason.TRYING).cause == WHY
 
     ended = ReplayTestEnded(id=world.recorded.replay_test.id, verdict=Verdict.not_run(WHY))
-    world.automation.process_observation(world.function, ended)
+    world.automation.updates.process_observation(world.function, ended)
     assert status_of(world.describe()).first(Reason.TRIED).remedies[0].command == "deploy --replay-test"
     assert world.specify(image="registry.test/other:2", tries=True).status == "held"
     assert world.recorded.replay_test.is_running

@@ -35,7 +35,7 @@ def running(world):
 
 
 def end_test(world, verdict):
-    world.automation.process_observation(
+    world.automation.updates.process_observation(
         world.function, ReplayTestEnded(id=world.recorded.replay_test.id, verdict=verdict)
     )
 

@@ -44,13 +44,13 @@ class ScannerHarness(EmittingWorld):
 
     def run(self, image=IMAGE, parser="p1", is_ready=True):
         function = FunctionId("tp1", parser)
-        self.automation.process_event(self.function_deploy(function=function, image=image))
+        self.automation.updates.process_event(self.function_deploy(function=function, image=image))
         if is_ready:
             self.ready(function)
 
     def round(self, hours=0):
         self.clock.forward(hours=hours)
-        return create_image_scanner(self.connect(), self.automation.process_observation).run_once()
+        return create_image_scanner(self.connect(), self.automation.updates.process_observation).run_once()
 
     @property
     def scanner(self):

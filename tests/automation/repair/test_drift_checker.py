@@ -34,7 +34,7 @@ def checker(world, *heals):
         clock=world.clock,
         system=REAL,
         cursor=MemoryScanCursor(),
-        apply=world.automation.process_observation,
+        apply=world.automation.updates.process_observation,
     )
 
 
@@ -123,7 +123,10 @@ async def test_drift_found_during_an_update_is_ignored(world):
     """The check compares objects with a state that is no longer the function's."""
     remove(world, "Trigger")
     drift, update = world.engine.drift, world.build_start(force=True)
-    world.engine.drift = lambda *arguments: (drift(*arguments), world.automation.process_event(update))[0]
+    world.engine.drift = lambda *arguments: (
+        drift(*arguments),
+        world.automation.updates.process_event(update),
+    )[0]
     checking = checker(world, "all")
     assert (checking.run_once(), nonzero_counts(checking), world.recorded.drift) == (0, {}, None)
 

@@ -22,7 +22,7 @@ RUNNING = ["ConfigMap", "Service", "ServiceAccount", "Trigger"]
 
 def reconcile(world):
     """Run the two passes that trigger a stack update and return the number of updated stacks."""
-    reconciler = create_reconciler(world.parts, world.automation.process_observation)
+    reconciler = create_reconciler(world.parts, world.automation.updates.process_observation)
     assert reconciler.run_once() == 0, "a sender that retries goes first"
     return reconciler.run_once()
 
@@ -126,7 +126,7 @@ def test_canary_without_service_is_not_ready(running):
     running.cluster.objects = {
         key: one for key, one in running.cluster.objects.items() if key[0] != "Service"
     }
-    running.automation.process_observation(
+    running.automation.updates.process_observation(
         running.function, RolloutObserved(number=2, ready=True, revision="lambda-00002")
     )
     assert running.recorded.deployment.ready_at is None
@@ -137,7 +137,7 @@ def test_ignores_status_of_unrecorded_revision(running):
     running.services.service = lambda function: {"metadata": {"uid": "1", "generation": 3}}
     for generation, is_recorded in ((2, False), (3, True)):
         seen = RolloutObserved(number=2, ready=True, revision="lambda-00003", spec_version=f"1/{generation}")
-        assert running.automation.process_observation(running.function, seen) is is_recorded
+        assert running.automation.updates.process_observation(running.function, seen) is is_recorded
 
 
 def test_deletion_keeps_context_of_other_replica(running):
@@ -152,7 +152,7 @@ def test_failed_recovery_is_retried_and_logged(running, caplog):
     running.cluster.reject("delete", "Trigger")
     with pytest.raises(DeployFailed):
         running.do(running.delete())
-    reconciler = create_reconciler(running.parts, running.automation.process_observation)
+    reconciler = create_reconciler(running.parts, running.automation.updates.process_observation)
     for _ in range(4):
         reconciler.run_once()
     reasons = [one.kl_error for one in caplog.records if one.message == "failed to reconcile a function"]
@@ -163,7 +163,7 @@ def test_failed_recovery_is_retried_and_logged(running, caplog):
 
 
 def test_reads_only_changed_stacks(running):
-    reconciler = create_reconciler(running.parts, running.automation.process_observation)
+    reconciler = create_reconciler(running.parts, running.automation.updates.process_observation)
     reconciler.run_once()
     running.specify(image=IMAGE, function=FunctionId("tp1", "p2"))
     running.engine.outputs = reads = Mock(wraps=running.engine.outputs)

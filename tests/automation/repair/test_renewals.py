@@ -48,7 +48,7 @@ class Site(EmittingWorld):
 
     def restart(self):
         super().restart()
-        self.reconciler = create_reconciler(self.parts, self.automation.process_observation)
+        self.reconciler = create_reconciler(self.parts, self.automation.updates.process_observation)
 
     def _creating_revisions(self, request):
         def send(*arguments, **query):
@@ -73,7 +73,7 @@ class Site(EmittingWorld):
         function = function or self.function
         number = int(self._read_service(function)["metadata"]["annotations"][NUMBER])
         status = {"ready": True, "revision": self.latest(function), **status}
-        return self.automation.process_observation(function, RolloutObserved(number=number, **status))
+        return self.automation.updates.process_observation(function, RolloutObserved(number=number, **status))
 
     def settle(self, function=None):
         for _ in range(6):
@@ -143,7 +143,7 @@ def reject_change(site):
     sent_events=send_events,
     pending_approval=lambda site: site.specify(image=OTHER_IMAGE),
     rejection=reject_change,
-    lost_service=lambda site: site.automation.process_observation(site.function, ServiceLost()),
+    lost_service=lambda site: site.automation.updates.process_observation(site.function, ServiceLost()),
 )
 def test_write_of_the_record_does_not_mark_settings_as_applied(write, running):
     running.reconfigure(tenants=replace(SANDBOX, isolation=True), gates=GATES)
@@ -274,7 +274,7 @@ def test_record_follows_the_revision_that_repairs_drift(running):
     )
     drift = DriftObserved(resources=drifted_resources(running.engine.drift(running.function.stack)))
     for observation in (drift, DriftHeal()):
-        running.automation.process_observation(running.function, observation)
+        running.automation.updates.process_observation(running.function, observation)
     running.settle()
 
     assert running.recorded.deployment.revision == "revision-3"
@@ -314,15 +314,15 @@ def test_replicas_share_the_limit_of_starting_functions(site, monkeypatch):
     assert [site.reconciler.run_once(), other.reconciler.run_once()] == [renewals.MAX_STARTING, 0]
 
     site.settle(functions[0])
-    assert other.parts.renewals.resume(other.automation.process_observation) == 1
+    assert other.parts.renewals.resume(other.automation.updates.process_observation) == 1
     site.clock.now += renewals.SLOW_START
-    assert site.parts.renewals.resume(site.automation.process_observation) == 2
+    assert site.parts.renewals.resume(site.automation.updates.process_observation) == 2
 
 
 def test_idle_renewals_make_no_requests(running):
     running.reconciler.run_once()
     running.engine.list_stacks = raise_unavailable
-    assert running.parts.renewals.resume(running.automation.process_observation) == 0
+    assert running.parts.renewals.resume(running.automation.updates.process_observation) == 0
 
 
 def test_rejected_update_is_reported_and_retried_later(running):

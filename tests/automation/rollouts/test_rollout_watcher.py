@@ -47,9 +47,9 @@ class Knative(Services):
         triggers = FunctionTriggers(self.trigger)
         world.parts.rollouts = RolloutObserver(self, triggers, lambda *arguments: self.obstacle(*arguments))
         world.automation.live_status._rollouts = world.parts.rollouts
-        world.cleanup = create_stack_cleanup(world.parts, world.automation.process_observation)
+        world.cleanup = create_stack_cleanup(world.parts, world.automation.updates.process_observation)
         self.watch = RolloutWatcher(
-            world.parts.rollouts, world.automation.process_observation, world.clock, self
+            world.parts.rollouts, world.automation.updates.process_observation, world.clock, self
         )
 
     def deploy(self, tag, handler="", function=None, **configuration):
@@ -438,7 +438,7 @@ def test_repair_ends_despite_lost_record(knative, world):
     lose_service(world)
     heal = DriftHeal(resources=drifted_resources(world.engine.drift(world.function.stack)))
     with losing_records(), pytest.raises(DependencyUnavailable):
-        world.automation.process_observation(world.function, heal)
+        world.automation.updates.process_observation(world.function, heal)
     knative.obstacle = lambda *_: world.clock.forward(seconds=1)  # a probe takes time
     knative.world.expire_leases()
     assert [knative.round(after=10) for _ in range(2)] == [0, 1]

@@ -38,7 +38,7 @@ class RoutedSite(Site):
         configuration = {"status": {**names, "conditions": [{"type": "Ready", "status": "True"}]}}
         route = {"status": route_status({"metadata": {"generation": 1}}, self.route, assigned, "")}
         status = service_status({"metadata": {"generation": 1}}, configuration, route)
-        return self.automation.process_observation(
+        return self.automation.updates.process_observation(
             self.function, service_observation({**service, "status": status})
         )
 
@@ -122,7 +122,7 @@ def test_public_address_closed_until_fix_passes_probe(site, before, status, open
 def test_failed_stable_revision_does_not_block_deployment(site):
     site.run(STEPS)
     site.deploy_fix(STEPS)
-    site.automation.process_observation(site.function, ServiceLost())
+    site.automation.updates.process_observation(site.function, ServiceLost())
     site.record(rollout=replace(site.recorded.rollout, failure="exit code 1"))
     site.complete(site.build(STEPS, b"3"))
     assert (site.recorded.applied.number, site.traffic) == (3, {"latest": 100})

@@ -92,14 +92,14 @@ class KillableWorld(EmittingWorld):
 def observe_ready(world, number):
     """Report a revision as ready."""
     revision = f"lambda-tp1-p1-0000{number}"
-    world.automation.process_observation(
+    world.automation.updates.process_observation(
         world.function, RolloutObserved(number=number, ready=True, revision=revision)
     )
 
 
 def approve(world, asking):
     """Request a deletion plan. If one is returned, resend the event with the plan ID."""
-    if plan := world.automation.process_event(asking).fields.get("plan_id"):
+    if plan := world.automation.updates.process_event(asking).fields.get("plan_id"):
         world.do(with_meta(asking, plan_id=plan, dry_run=False))
 
 

@@ -130,7 +130,7 @@ def test_trigger_applies_only_to_matching_stack_version(world):
     version = world.engine.outputs(STACK).version
     for expected_version, is_applied in (("an earlier one", False), (version, True)):
         assert (
-            world.automation.process_observation(
+            world.automation.updates.process_observation(
                 world.function, DriftHeal(renew=True), version=expected_version
             )
             is False

@@ -249,7 +249,7 @@ def test_address_stays_closed_without_probe_response(site):
 
     site.functions.probe = unreachable
     site.specify(image=IMAGE, configuration=TOKEN_A)
-    site.automation.process_observation(
+    site.automation.updates.process_observation(
         site.function, RolloutObserved(number=1, ready=True, revision="lambda-00001")
     )
     assert (site.is_open, site.describe()["phase"]) == (False, "updating")
@@ -353,7 +353,7 @@ def test_upgrade_closes_the_address_of_an_outdated_wrapper(lags, exposed):
         )
         exposed.parts.renewals.is_rolling_update = lambda: True
     exposed.cluster.calls.clear()
-    reconciler = create_reconciler(exposed.parts, exposed.automation.process_observation)
+    reconciler = create_reconciler(exposed.parts, exposed.automation.updates.process_observation)
 
     for _ in range(2):
         reconciler.run_once()
@@ -416,7 +416,7 @@ def test_address_stays_closed_until_an_unblocked_route_has_left_a_private_revisi
     site.configure(replace(PRIVATE, max_scale=2))
     site.configure(ANONYMOUS)
     blocked = BlockedRoute(failed_revision="lambda-00001", ready_revision="lambda-00003", percent=0)
-    site.automation.process_observation(
+    site.automation.updates.process_observation(
         site.function, RolloutObserved(number=3, ready=False, blocked=blocked)
     )
     assert (site.traffic, site.is_open) == ({"latest": 100}, False)

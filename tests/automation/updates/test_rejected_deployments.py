@@ -63,7 +63,7 @@ def test_passed_replay_test_ends_with_the_reason(world, monkeypatch):
     monkeypatch.setattr(Verdict, "is_clean", property(lambda verdict: not verdict.failure))
 
     ended = ReplayTestEnded(id=world.recorded.replay_test.id, verdict=Verdict())
-    world.automation.process_observation(world.function, ended)
+    world.automation.updates.process_observation(world.function, ended)
 
     assert REASON in world.recorded.replay_test.verdict.text
     assert world.recorded.deployment.number == 1

@@ -113,7 +113,9 @@ def test_vulnerable_image_is_rebuilt_once(deployed):
     (world := deployed()).ready()
     world.clock.forward(hours=1)
     vulnerability = Finding(id="CVE-1", severity="CRITICAL", package="openssl")
-    world.automation.process_observation(world.function, ImageScanned(image=FIRST, findings=(vulnerability,)))
+    world.automation.updates.process_observation(
+        world.function, ImageScanned(image=FIRST, findings=(vulnerability,))
+    )
     for number, image in ((1, None), (2, SECOND)):
         reply = change(world, number)
         assert reused(world) == image

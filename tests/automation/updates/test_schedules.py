@@ -81,7 +81,7 @@ def test_upgrade_converts_ping_sources(world):
 
     world.reconfigure(monitor_image=MONITOR_IMAGE)
 
-    assert create_reconciler(world.parts, world.automation.process_observation).run_once() == 1
+    assert create_reconciler(world.parts, world.automation.updates.process_observation).run_once() == 1
     assert set(world.cluster.kinds()) - {"ConfigMap", "Service", "ServiceAccount"} == {"CronJob", "Trigger"}
     assert world.cluster.the("Service")["spec"]["template"] == template
 
@@ -177,7 +177,9 @@ def test_switch_to_amqp_moves_the_broker_url_but_keeps_the_trigger(make_world):
     delivery = replace(world.settings.delivery, broker_uri="http://consumer.test")
     world.reconfigure(switching_to="amqp", delivery=delivery)
 
-    create_stack_cleanup(world.automation.deps, world.automation.process_observation).run_once(lambda: False)
+    create_stack_cleanup(world.automation.deps, world.automation.updates.process_observation).run_once(
+        lambda: False
+    )
 
     assert set(world.cluster.kinds()) - {"ConfigMap", "Service", "ServiceAccount"} == {"CronJob", "Trigger"}
     assert "http://consumer.test" in json.dumps(

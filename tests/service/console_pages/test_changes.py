@@ -349,7 +349,7 @@ async def test_editor_opens_the_change_that_its_replay_test_blocks(make):
     event = world.function_deploy(code={"parser.py": b"def handler(event):\n    return 'new'\n"}, tries=True)
     await world.send(world.build_complete(await world.send(event), image_digest="sha256:" + "b" * 64))
     ended = ReplayTestEnded(id=world.describe()["trial"]["id"], verdict=Verdict(failure="it does not start"))
-    world.automation.process_observation(world.function, ended)
+    world.automation.updates.process_observation(world.function, ended)
 
     page = await (await signed_in(world)).get(f"/console/functions/{world.function}/code")
 

@@ -152,7 +152,7 @@ async def test_long_polls_of_one_tenant_do_not_slow_anothers():
 async def test_reports_exit_of_current_revision_only(revision, is_reported, client, world):
     """Knative keeps restarting a revision that never started for minutes."""
     await world.deploy()
-    world.automation.process_observation(
+    world.automation.updates.process_observation(
         world.function, RolloutObserved(number=1, ready=True, revision="p1-00002")
     )
     before, now = await client.get(PATH), datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds")
