@@ -78,7 +78,7 @@ from automation.secrets.secret_owners import SecretOwners
 from automation.secrets.stored_tokens import TokenStorage
 from automation.settings import AutomationSettings
 from automation.status.backlogs import DeliveryReports
-from components.delivery_modes import AMQP
+from components.constants.delivery_modes import AMQP
 from components.naming import LOGS
 from components.settings.tenant_quotas import MIB, Quota
 from kn_common.system import REAL, System

@@ -19,7 +19,7 @@ from automation.functions.state import FunctionState
 from automation.source.code import Code
 from automation.source.image_layers import ImageConfig, NotReplaceable, PushedImage
 from components import naming
-from components.declarations import Program
+from components.resources.declarations import Program
 from monitor.events import Message
 from monitor.pod_status import Pod
 

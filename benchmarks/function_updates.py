@@ -22,10 +22,10 @@ from automation.ports import DeploymentEngine
 from automation.settings import AutomationSettings
 from benchmarks.cluster import Cluster, cluster
 from benchmarks.measure import cpu_of_processes, options, publish
-from components.declarations import Program
-from components.engines import AUTOMATION_API, EMBEDDED, ENGINES
-from components.function_stack import function_component
+from components.constants.engines import AUTOMATION_API, EMBEDDED, ENGINES
 from components.manifests.function import FunctionArgs
+from components.resources.declarations import Program
+from components.resources.function_stack import function_component
 
 BATCH_SIZES = {EMBEDDED: 20, AUTOMATION_API: 1}
 """Updates in one sample. The kernel counts CPU time in ticks of 10 ms, too coarse for one built-in update."""

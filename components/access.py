@@ -4,10 +4,10 @@ from dataclasses import dataclass
 
 import pulumi
 
-from components.engines import EMBEDDED
-from components.kubernetes_objects import BaseComponent, version
+from components.constants.engines import EMBEDDED
 from components.manifests import kaniko, metadata
 from components.manifests import rbac as manifests
+from components.resources.kubernetes_objects import BaseComponent, version
 
 
 @dataclass(frozen=True, kw_only=True)

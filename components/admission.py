@@ -4,9 +4,9 @@ from dataclasses import dataclass
 
 import pulumi
 
-from components.kubernetes_objects import BaseComponent
 from components.manifests import admission_policies as manifests
 from components.manifests.mesh import Mesh
+from components.resources.kubernetes_objects import BaseComponent
 
 
 @dataclass(frozen=True, kw_only=True)

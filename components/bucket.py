@@ -8,9 +8,9 @@ from typing import Any, Final
 import pulumi
 from pulumi_aws import s3
 
-from components.kubernetes_objects import BaseComponent
 from components.manifests.aws_regions import Cloud
 from components.manifests.metadata import Manifest
+from components.resources.kubernetes_objects import BaseComponent
 
 _MIN_TLS_VERSION: Final = 1.2
 _PUBLIC_ACCESS: Final = (

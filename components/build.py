@@ -2,9 +2,9 @@
 
 import pulumi
 
-from components.function_stack import build_component
-from components.kubernetes_objects import DeclaredComponent
 from components.manifests.build_args import BuildArgs
+from components.resources.function_stack import build_component
+from components.resources.kubernetes_objects import DeclaredComponent
 
 __all__ = ["BuildArgs", "BuildComponent"]
 

@@ -4,10 +4,10 @@ from dataclasses import dataclass
 
 import pulumi
 
-from components.kubernetes_objects import BaseComponent
 from components.manifests import certificates as manifests
 from components.manifests import service
 from components.manifests.rabbitmq_cluster import hosts
+from components.resources.kubernetes_objects import BaseComponent
 
 
 @dataclass(frozen=True, kw_only=True)

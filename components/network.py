@@ -4,15 +4,15 @@ from typing import TYPE_CHECKING, Any
 
 import pulumi
 
-from components.api_server import list_addresses
-from components.cluster_checks import create_check_hook, query_cluster
-from components.kubernetes_objects import BaseComponent
+from components.checks.api_server import list_addresses
+from components.checks.cluster_checks import create_check_hook, query_cluster
 from components.manifests import function_connections
 from components.manifests import network_policies as manifests
 from components.manifests.function_connections import Connection, NoPods
 from components.manifests.metadata import Manifest
 from components.manifests.network_policies import NetworkArgs
-from components.sdk_resources import read_service_spec
+from components.resources.kubernetes_objects import BaseComponent
+from components.resources.sdk_resources import read_service_spec
 
 if TYPE_CHECKING:
     from kn_common.kubernetes_client.rest import Client

@@ -4,11 +4,11 @@ from dataclasses import dataclass
 
 import pulumi
 
-from components.kubernetes_objects import BaseComponent
 from components.manifests.observability.dashboards.config_maps import config_maps
 from components.manifests.observability.monitors import monitors
 from components.manifests.observability.prometheus_rules import prometheus_rule
 from components.manifests.observability.promql import Scope
+from components.resources.kubernetes_objects import BaseComponent
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -5,22 +5,22 @@ from typing import Final
 
 import pulumi
 
-from components import operator_checks
-from components.cluster_checks import create_check_hook, is_inspection
-from components.kubernetes_objects import BaseComponent, kubernetes_object
-from components.manifests import operator_objects
-from components.manifests.metadata import Manifest
-from components.manifests.operator_objects import CRD, OWNER, identify, read_annotation
-from components.operator_files import PROJECT_LOCK, ReleaseFiles
-from components.operator_releases import (
+from components.checks import operator_checks
+from components.checks.cluster_checks import create_check_hook, is_inspection
+from components.constants.operator_releases import (
     EVENTING_RABBITMQ,
     INSTALLABLE,
     Operator,
     find_operator,
     list_prerequisites,
 )
-from components.retained_objects import retained_options
+from components.manifests import operator_objects
+from components.manifests.metadata import Manifest
+from components.manifests.operator_objects import CRD, OWNER, identify, read_annotation
+from components.resources.kubernetes_objects import BaseComponent, kubernetes_object
+from components.resources.retained_objects import retained_options
 from components.settings import PlatformSettings
+from components.sources.operator_files import PROJECT_LOCK, ReleaseFiles
 
 _LAST_KINDS: Final = (*operator_objects.WORKLOAD_KINDS, "Service", *operator_objects.WEBHOOK_KINDS)
 """Kinds that are created together, after all others.

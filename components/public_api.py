@@ -4,8 +4,8 @@ from dataclasses import dataclass
 
 import pulumi
 
-from components.kubernetes_objects import BaseComponent
 from components.manifests import public_api as manifests
+from components.resources.kubernetes_objects import BaseComponent
 
 
 @dataclass(frozen=True, kw_only=True)

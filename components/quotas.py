@@ -5,11 +5,11 @@ from dataclasses import dataclass
 
 import pulumi
 
-from components.kubernetes_objects import BaseComponent
 from components.manifests import quota as manifests
 from components.manifests.build_args import EXECUTOR_COMPUTE as EXECUTOR
 from components.manifests.capacity import Capacity
 from components.manifests.containers import Compute
+from components.resources.kubernetes_objects import BaseComponent
 
 
 @dataclass(frozen=True, kw_only=True)

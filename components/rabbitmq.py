@@ -4,10 +4,10 @@ from typing import Any
 
 import pulumi
 
-from components.kubernetes_objects import BaseComponent, known_after, metadata_of
 from components.manifests import network_policies
 from components.manifests import rabbitmq_cluster as manifests
 from components.manifests.rabbitmq_cluster import RabbitmqArgs
+from components.resources.kubernetes_objects import BaseComponent, known_after, metadata_of
 from kn_common import quantities
 
 __all__ = ["Rabbitmq", "RabbitmqArgs"]

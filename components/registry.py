@@ -5,9 +5,9 @@ from typing import Any, Final
 
 import pulumi
 
-from components.kubernetes_objects import BaseComponent, known_after
 from components.manifests import metadata
 from components.manifests.aws_regions import Cloud
+from components.resources.kubernetes_objects import BaseComponent, known_after
 from components.settings.registry import ECR
 
 PULL_SECRET: Final = "knative-lambda-registry-pull"  # noqa: S105 - an object's name

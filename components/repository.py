@@ -6,8 +6,8 @@ from dataclasses import dataclass
 import pulumi
 from pulumi_aws import ecr
 
-from components.kubernetes_objects import BaseComponent
 from components.manifests import ecr_lifecycle as manifests
+from components.resources.kubernetes_objects import BaseComponent
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -4,9 +4,9 @@ import functools
 
 import pulumi
 
-from components.cluster_checks import create_check_hook
-from components.operator_checks import check_served
-from components.operator_releases import Operator, find_operator
+from components.checks.cluster_checks import create_check_hook
+from components.checks.operator_checks import check_served
+from components.constants.operator_releases import Operator, find_operator
 from components.operators import split_type
 from components.settings import PlatformSettings
 

@@ -8,12 +8,12 @@ import pulumi
 from pulumi_aws import eks, iam
 
 from components import naming
-from components.cluster_checks import is_inspection
-from components.kubernetes_objects import BaseComponent
+from components.checks.cluster_checks import is_inspection
 from components.manifests import iam as manifests
 from components.manifests import rbac
 from components.manifests.inputs import derive
 from components.manifests.metadata import Manifest
+from components.resources.kubernetes_objects import BaseComponent
 
 GITOPS_ACCOUNT: Final = "image-reflector-controller"
 """Service account of Flux's image reflector."""

@@ -6,7 +6,6 @@ from typing import Final
 
 import pulumi
 
-from components.kubernetes_objects import BaseComponent, annotation, version
 from components.manifests import service as manifests
 from components.manifests.metadata import secret
 from components.manifests.service_environment import (
@@ -19,6 +18,7 @@ from components.manifests.service_environment import (
     TOKENS,
     ServiceArgs,
 )
+from components.resources.kubernetes_objects import BaseComponent, annotation, version
 
 __all__ = ["Service", "ServiceArgs"]
 

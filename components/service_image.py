@@ -5,15 +5,15 @@ from typing import TYPE_CHECKING, Any
 
 import pulumi
 
-from components import service_sources
-from components.cluster_checks import create_check_hook
-from components.cluster_location import locate_cluster
-from components.kubernetes_objects import BaseComponent, annotation, kubernetes_object, metadata_of
+from components.checks.cluster_checks import create_check_hook
+from components.checks.cluster_location import locate_cluster
+from components.constants.version import VERSION
 from components.manifests import service_image as manifests
 from components.manifests.inputs import derive
 from components.manifests.metadata import Manifest
 from components.manifests.service_image import ServiceImageArgs
-from components.version import VERSION
+from components.resources.kubernetes_objects import BaseComponent, annotation, kubernetes_object, metadata_of
+from components.sources import service_sources
 from kn_common.monitor_variables import ARCHITECTURE_ANNOTATION, DIGEST_ANNOTATION
 
 if TYPE_CHECKING:

@@ -58,8 +58,8 @@ from urllib.parse import urlencode
 import pulumi
 
 from components import naming
-from components.kubernetes_objects import BaseComponent
 from components.manifests.aws_regions import Cloud
+from components.resources.kubernetes_objects import BaseComponent
 from components.settings.storage import AWS, compute_event_data_days
 
 _STACK_LOCKS: Final = ".pulumi/locks/"

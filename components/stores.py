@@ -7,12 +7,12 @@ from typing import Final
 
 import pulumi
 
-from components.generated_secrets import generate_secret
-from components.kubernetes_objects import BaseComponent, kubernetes_object, version
 from components.manifests import stores as manifests
 from components.manifests.metadata import secret
 from components.manifests.stores import ACCOUNT, CREDENTIAL, REGISTRY, STORAGE, StoresArgs
-from components.retained_objects import retained_options
+from components.resources.generated_secrets import generate_secret
+from components.resources.kubernetes_objects import BaseComponent, kubernetes_object, version
+from components.resources.retained_objects import retained_options
 
 __all__ = ["Stores", "StoresArgs", "merge_docker_configs"]
 

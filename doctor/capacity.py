@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import Final
 
-from components.knative_versions import PINNED_VERSION, load_releases, parse_minor
+from components.constants.knative_versions import PINNED_VERSION, load_releases, parse_minor
 from components.manifests import registry_proxy
 from components.manifests.build_args import EXECUTOR_COMPUTE
 from components.manifests.build_monitor import MONITOR_COMPUTE

@@ -3,10 +3,10 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from components.constants.operator_releases import EVENTING_RABBITMQ, INSTALLABLE, find_operator
 from components.manifests.metadata import wait_for
 from components.manifests.service import NAME as SERVICE
 from components.manifests.service import VERSION_LABEL
-from components.operator_releases import EVENTING_RABBITMQ, INSTALLABLE, find_operator
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from engine.kubernetes.readiness.rules import condition

@@ -5,7 +5,7 @@ import shlex
 from collections.abc import Iterator
 from typing import Final
 
-from components.api_server import is_eks
+from components.checks.api_server import is_eks
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 

@@ -27,7 +27,7 @@ from automation.functions.plan_model import Step
 from automation.invocations.function_triggers import FunctionTriggers
 from automation.repair.restoration import Restorer
 from automation.settings import AutomationSettings
-from components.aws_account import UNKNOWN_ACCOUNT
+from components.composition.aws_account import UNKNOWN_ACCOUNT
 from components.manifests.service import NAME
 from doctor import object_storage
 from doctor.cluster import Cluster, Manifest

@@ -6,7 +6,7 @@ from typing import Final
 
 from automation.adapters.kubernetes.client import TASK_CONFIG_MAP_NAME as CONFIGMAP
 from automation.functions.isolation_status import ENFORCED, ENFORCEMENT_REMEDY, IGNORED, POLICIES
-from components.api_server import is_eks, list_addresses
+from components.checks.api_server import is_eks, list_addresses
 from components.manifests.knative import GATEWAY_LABELS
 from components.manifests.service import NAME as SERVICE
 from doctor.cluster import Cluster, Manifest

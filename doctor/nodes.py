@@ -5,10 +5,10 @@ import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from components.constants.operator_releases import CERT_MANAGER
 from components.manifests.metadata import manifest_of
 from components.manifests.operator_objects import OPERATOR, read_annotation
 from components.manifests.stores import FORWARDER, NODE_PORT_ANNOTATION
-from components.operator_releases import CERT_MANAGER
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from doctor.network import find_manifest

@@ -6,8 +6,8 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from automation.functions.pod_status import last_termination
+from components.constants.operator_releases import EVENTING_RABBITMQ, OPERATORS, Operator, find_operator
 from components.manifests.operator_objects import OPERATOR, OWNER, installation_record, read_annotation
-from components.operator_releases import EVENTING_RABBITMQ, OPERATORS, Operator, find_operator
 from doctor.cluster import Cluster, Manifest
 from doctor.environment import LiveObjects
 from doctor.finding import Finding, State

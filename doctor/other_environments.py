@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from components.operator_releases import find_operator
+from components.constants.operator_releases import find_operator
 from doctor.cluster import Cluster, Manifest
 from doctor.environment import LiveObjects
 from doctor.finding import Finding, State

@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Final
 
 from automation.functions.address_status import find_problem
+from components.constants.operator_releases import CERT_MANAGER
 from components.manifests import public_address
 from components.manifests.knative import (
     CALLER_ADDRESS_CONFIG,
@@ -22,7 +23,6 @@ from components.manifests.knative import (
 )
 from components.manifests.service import NAME as SERVICE
 from components.naming import MAX_CERTIFICATE_HOST
-from components.operator_releases import CERT_MANAGER
 from doctor.cluster import Cluster, Manifest
 from doctor.environment import LiveObjects
 from doctor.finding import Finding, State

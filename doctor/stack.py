@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
-from components.aws_names import read_recorded_names
-from components.cluster_checks import INSPECTION_KEY
+from components.checks.cluster_checks import INSPECTION_KEY
+from components.composition.aws_names import read_recorded_names
 from components.settings import KEYS
 from doctor.cluster import Manifest
 from doctor.inspection import UNKNOWN, UnknownValue

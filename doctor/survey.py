@@ -4,13 +4,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from components.manifests.knative import INGRESSES
-from components.operator_releases import (
+from components.constants.operator_releases import (
     EVENTING_RABBITMQ,
     INSTALLABLE,
     KNATIVE_OPERATOR,
     OPERATORS,
 )
+from components.manifests.knative import INGRESSES
 from doctor.cluster import Cluster, Manifest
 from doctor.knative_config import read_config, read_ingress_class
 from doctor.network import list_gateways

@@ -9,11 +9,11 @@ from automation.events.configuration import SecretVariable
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
 from automation.functions.admission import foreign_secret_problems
 from automation.functions.isolation_status import ENFORCED, ENFORCEMENT_REMEDY, IGNORED
-from components.event_paths import EVENT_PATHS
 from components.manifests import aws_regions, job_run
 from components.manifests.function import SERVING
 from components.manifests.network_policies import HTTP
 from components.manifests.service import NAME as SERVICE
+from components.naming.event_paths import EVENT_PATHS
 from doctor.cluster import Cluster, Manifest
 from doctor.environment import LiveObjects
 from doctor.finding import Finding, State

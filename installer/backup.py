@@ -14,9 +14,9 @@ from urllib.parse import urlsplit
 
 from automation.errors import DependencyUnavailable
 from automation.functions.texts import pluralize
+from components.constants.version import VERSION
 from components.manifests.service import NAME
 from components.settings.installation import ENV_UP
-from components.version import VERSION
 from doctor import cluster_storage
 from doctor.cluster import Cluster, Manifest
 from doctor.inspection import Inspection, UnknownValue

@@ -7,9 +7,9 @@ from pathlib import Path
 
 from automation.source import language_versions
 from components.manifests import service_image, stores
-from components.operator_files import LOCK_NAME, PROJECT_LOCK, OperatorFileError, write_bundle
 from components.settings import scan
 from components.settings.builds import EXECUTOR_IMAGE
+from components.sources.operator_files import LOCK_NAME, PROJECT_LOCK, OperatorFileError, write_bundle
 from engine.cli import arguments, terminal
 from engine.cli.exit_codes import CliError
 from engine.cli.main import report_error

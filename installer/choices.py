@@ -7,10 +7,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from components.delivery_modes import AMQP
+from components.constants.delivery_modes import AMQP
+from components.constants.operator_releases import NEW_RABBITMQ_IMAGE
 from components.manifests.metadata import platform_labels
 from components.manifests.stores import FORWARDER, NODE_PORT_ANNOTATION
-from components.operator_releases import NEW_RABBITMQ_IMAGE
 from components.settings.cluster import KnativeSettings, NeighbourSettings, TlsSettings
 from components.settings.delivery import default_delivery
 from components.settings.installation import ENV_UP

@@ -6,8 +6,8 @@ import shlex
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from components.delivery_modes import AMQP
-from components.operator_releases import EVENTING_RABBITMQ
+from components.constants.delivery_modes import AMQP
+from components.constants.operator_releases import EVENTING_RABBITMQ
 from doctor import capacity
 from doctor.cluster import Cluster
 from doctor.command import adapt_commands, format_findings, run_checks

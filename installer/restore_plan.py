@@ -24,7 +24,8 @@ from automation.quotas.tenant_records import State, parse_record
 from automation.retention.ownership import OWNER_KEY
 from automation.secrets.function_secrets import list_indexed, secret_name_of
 from automation.tenants import held_events, stored_data
-from components import naming, stages
+from components import naming
+from components.naming import stages
 from installer.backup_file import Backup, Entry
 from installer.buckets import Buckets, Location
 from installer.storage_contents import StorageContents

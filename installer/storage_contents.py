@@ -10,7 +10,8 @@ from typing import Final
 from automation.function_stacks.checkpoint import Checkpoint
 from automation.functions.serialization import UnreadableRecord
 from automation.functions.state import FunctionState
-from components import naming, stages
+from components import naming
+from components.naming import stages
 from installer.buckets import Location
 from kn_common.state_storage.compression import decompress
 from kn_common.state_storage.errors import StackError

@@ -5,7 +5,7 @@ import contextlib
 import math
 from collections.abc import Iterator, Mapping
 
-from components.knative_versions import list_upgrade_steps
+from components.constants.knative_versions import list_upgrade_steps
 from doctor.cluster import Cluster
 from engine.cli.deploy_commands import Deployment
 from engine.cli.display.rows import Board

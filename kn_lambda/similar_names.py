@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from difflib import SequenceMatcher
 from typing import Final
 
-from components.stages import PRODUCTION
+from components.naming.stages import PRODUCTION
 
 _PRODUCTION_SYNONYMS: Final = ("live", "main", "master", "default")
 """What other platforms and Git branches call production."""

@@ -21,7 +21,7 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
-from components.engines import AUTOMATION_API
+from components.constants.engines import AUTOMATION_API
 from kn_common.ports import reserve_port
 from kn_lambda.api.client import Service
 from kn_lambda.child_processes import with_parent_death_signal

@@ -5,11 +5,11 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from components.event_paths import START_EVENTS_PATH
 from components.manifests.amqp_variables import DeadLetterVariables, FolderSettings
 from components.manifests.control_plane_variables import CREATED, ControlPlaneVariables
 from components.manifests.knative import CALLER_ADDRESS_HEADER
 from components.manifests.server_variables import HttpVariables
+from components.naming.event_paths import START_EVENTS_PATH
 from components.settings import PlatformSettings
 from components.settings.approval_rules import GateSettings
 from components.settings.builds import BuildSettings

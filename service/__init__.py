@@ -10,6 +10,6 @@
 routes. `openapi` and `asyncapi` are commands for `python -m`, which generate the API's documents.
 """
 
-from components.version import VERSION
+from components.constants.version import VERSION
 
 __all__ = ["VERSION"]

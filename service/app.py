@@ -23,7 +23,7 @@ from automation.runs.record import Run
 from automation.runs.search import RunSearch
 from automation.runs.traces import Trace, find_trace
 from automation.tenants import held_events
-from components.stages import owner_of
+from components.naming.stages import owner_of
 from service.auth.data_access import DataAccess
 from service.auth.event_signatures import Signatures
 from service.auth.sessions import Sessions

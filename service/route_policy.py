@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from enum import IntEnum, StrEnum
 from typing import Final
 
-from components.event_paths import PUBLISH_PATH
 from components.manifests import invocation_records, network_policies
+from components.naming.event_paths import PUBLISH_PATH
 from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ, RIGHTS, TOKENS
 
 

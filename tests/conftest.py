@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from hypothesis import HealthCheck, settings
 
-from components import service_sources
+from components.sources import service_sources
 from kn_lambda import redaction
 from tests.infrastructure.kubeconfig import NO_CLUSTER, find_kubeconfig
 from tests.support import external_data

@@ -8,7 +8,7 @@ from automation.function_stacks.objects import ObjectClient
 from automation.function_stacks.stacks import FunctionStacks
 from automation.ports import DeploymentEngine
 from automation.settings import AutomationSettings
-from components.engines import AUTOMATION_API, ENGINES
+from components.constants.engines import AUTOMATION_API, ENGINES
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import Client
 from kn_common.state_storage.backend import open_backend

@@ -29,7 +29,8 @@ from automation.settings import AutomationSettings
 from automation.source.code import CHUNK_BYTES, Code, Member
 from automation.source.ignored_files import select_source_files
 from automation.source.languages import object_name
-from components import naming, stages
+from components import naming
+from components.naming import stages
 from kn_common.aws_sessions import create_session
 from kn_common.state_storage.s3_client import S3Client
 from kn_common.state_storage.s3_conditions import ABSENT, ConditionalWriter

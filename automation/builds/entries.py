@@ -23,7 +23,8 @@ from automation.concurrency.listings import ReadableBucket, TimeIndex
 from automation.events import model
 from automation.events.model import FunctionId
 from automation.functions.state import Build, BuildStatus, FunctionState
-from components import naming, stages
+from components import naming
+from components.naming import stages
 
 PENDING: Final = "pending"
 RUNNING: Final = "running"

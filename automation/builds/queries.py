@@ -21,7 +21,7 @@ from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.state import Build, FunctionState
 from automation.ports import LiveLogs
-from components import stages
+from components.naming import stages
 from kn_common.system import REAL, System
 
 DEFAULT_LIMIT: Final = 30

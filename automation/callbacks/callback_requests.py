@@ -13,7 +13,7 @@ from automation.events.refused_outcomes import RefusedOutcome, describe_refusal
 from automation.events.results import describe_error_status
 from automation.outbox.cloudevents import Message, callback
 from automation.outbox.sinks import AsyncEventSink, ErrorResponse, EventRejected
-from components import stages
+from components.naming import stages
 
 
 class Receiver(enum.StrEnum):

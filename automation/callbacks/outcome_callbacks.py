@@ -23,7 +23,7 @@ from automation.events.model import FunctionId, Notice, Outcome
 from automation.outbox.cloudevents import Message, callback
 from automation.outbox.derived_events import scheduler_callback
 from automation.outbox.sinks import AsyncEventSink
-from components import stages
+from components.naming import stages
 from kn_common.system import REAL, System
 
 

@@ -35,9 +35,8 @@ from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.periodic.task_leases import TaskCursor, TaskLease
 from automation.ports import ObjectStore
 from automation.quotas.storage_budget import compute_cost
-from components import stages
 from components.manifests.trigger import MAX_PARALLELISM
-from components.naming import WAITING_OUTCOMES
+from components.naming import WAITING_OUTCOMES, stages
 from kn_common.system import System
 
 _PREFIX: Final = f"{WAITING_OUTCOMES}_"

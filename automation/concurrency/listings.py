@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from itertools import groupby, islice, takewhile
 from typing import Final, Protocol
 
-from components import stages
+from components.naming import stages
 
 MAX_SCANNED: Final = 5000
 """Maximum number of keys that one list or count reads from an index."""

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from contextvars import ContextVar
 from typing import Final
 
-from components import stages
+from components.naming import stages
 
 # No tenant ID has parentheses.
 PLATFORM: Final = "(platform)"

@@ -20,9 +20,9 @@ from automation.events.model import FunctionId
 from automation.events.types import NOTIFI_TYPE_PREFIX, TYPE_PREFIX
 from automation.invocations.routing_decisions import Audience, FanOut, find_only_tenant, origin_of
 from automation.invocations.start_events import TraceContext
-from components import stages
-from components.event_paths import ACCEPTED_HEADER, MISSED_HEADER, ORDERED_HEADER
 from components.manifests.function import START_EVENT
+from components.naming import stages
+from components.naming.event_paths import ACCEPTED_HEADER, MISSED_HEADER, ORDERED_HEADER
 
 _INVOCATION_PREFIXES: Final = (START_EVENT, f"{NOTIFI_TYPE_PREFIX}job.start", f"{TYPE_PREFIX}invoke.")
 

@@ -30,8 +30,8 @@ from automation.events.outcome_events import SUCCESS
 from automation.events.refused_outcomes import find_refusal
 from automation.functions.waiting_outcomes import RETENTION_SECONDS
 from automation.outbox.cloudevents import Message
-from components.event_paths import CALLBACK_RECEIVER_HEADER
 from components.manifests.trigger import MAX_PARALLELISM
+from components.naming.event_paths import CALLBACK_RECEIVER_HEADER
 
 CALLBACK_SLOTS: Final = f"{COMMANDS}/{SUCCESS}"
 """The slots that all tenants share for the first callbacks of results, through either program."""

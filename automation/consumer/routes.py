@@ -9,10 +9,10 @@ from urllib.parse import quote, urljoin
 
 from automation.events.function_ids import tenant_of
 from automation.events.model import FunctionId
-from components import stages
-from components.event_paths import CUSTOM_EVENTS_PATH, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from components.manifests.amqp_variables import RouteVariables
 from components.manifests.function import START_EVENT, start_source
+from components.naming import stages
+from components.naming.event_paths import CUSTOM_EVENTS_PATH, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from components.settings.delivery import RESPONSES
 
 SERVICE: Final = "service"

@@ -20,7 +20,7 @@ from automation.consumer.backlogs import Subscriber
 from automation.consumer.http_client import HttpClient, HttpResponse, StreamedBody
 from automation.events import stored_data
 from automation.events.stored_data import Reference
-from components.event_paths import EVENT_DATA_PATH
+from components.naming.event_paths import EVENT_DATA_PATH
 from kn_common.system import System
 
 MAX_BYTES: Final = 64 * 2**20

@@ -25,7 +25,7 @@ from automation.events.amqp_message import AmqpMessage
 from automation.events.field_readers import TIME, parse_time
 from automation.events.function_filter import PARAMETERS, TEXT, FunctionFilter
 from automation.events.text_search import contains_text
-from components import stages
+from components.naming import stages
 from kn_common.durations import parse_period
 
 MAX_COUNT: Final = 1000

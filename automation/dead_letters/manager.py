@@ -48,9 +48,9 @@ from automation.dead_letters.views import (
     to_replay_message,
 )
 from automation.events.amqp_message import AmqpMessage
-from components import stages
 from components.manifests.amqp_variables import ReplayVariables
 from components.manifests.queue_limits import DEAD_LETTERS
+from components.naming import stages
 from kn_common.system import REAL, System
 
 MAX_SELECTED_BYTES: Final = 16 * 1024 * 1024

@@ -26,9 +26,9 @@ from automation.events.outcome_events import (
     mark_discarded,
     read_revision_field,
 )
-from components.event_paths import FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from components.manifests.amqp_variables import ReplayLimit
 from components.manifests.function_defaults import RETRIES
+from components.naming.event_paths import FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 
 _CODE_BY_CAUSE: Final = {
     causes.VALIDATION: "VALIDATION_ERROR",

@@ -40,7 +40,7 @@ from automation.durable.operations import (
     byte_size,
     select_shown_error,
 )
-from components import stages
+from components.naming import stages
 
 RUNNING: Final = "RUNNING"
 _OPERATION_BYTES: Final = 1000

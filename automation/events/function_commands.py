@@ -31,7 +31,7 @@ from automation.events.model import (
     ServiceDelete,
 )
 from automation.events.string_formats import matching
-from components import stages
+from components.naming import stages
 
 _SECTIONS: Final = list_names(
     "",

@@ -6,7 +6,7 @@ from typing import Final
 from automation.events.function_ids import NAME, TENANT_ID
 from automation.events.model import FunctionId
 from automation.events.string_formats import Syntax
-from components import stages
+from components.naming import stages
 
 MAX_TEXT_CHARACTERS: Final = 200
 _MAX_EVENT_ID_CHARACTERS: Final = 4096

@@ -14,7 +14,8 @@ from automation.events.field_readers import Fields
 from automation.events.model import EventMeta, FunctionId
 from automation.events.string_formats import Syntax
 from automation.events.types import NOTIFI_TYPE_PREFIX
-from components import naming, stages
+from components import naming
+from components.naming import stages
 
 _NEWER_SOURCE: Final = re.compile(r"io\.knative\.lambda/[^/]+/([^/]+)/([^/]+)")
 _PARSER_SOURCE: Final = re.compile(r"network\.notifi\.parsers\.([^.]+)\.(.+)")

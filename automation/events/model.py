@@ -19,8 +19,9 @@ from automation.events.event_content import Content
 from automation.events.job_limits import JobChanges, JobLimits
 from automation.events.json_text import JsonText
 from automation.events.scan_policy import Scan
-from components import naming, stages
+from components import naming
 from components.manifests.metadata import TENANT_LABEL
+from components.naming import stages
 
 _ID_LABELS: Final = (TENANT_LABEL, "build.notifi.network/parser-id")
 HAS_FUNCTION_LABELS: Final = ",".join(_ID_LABELS)
@@ -46,7 +47,7 @@ class FunctionId:
 
     Both IDs are valid Kubernetes label values: 1 to 63 letters, digits, `.`, `-` and `_`, with a letter or
     digit at both ends. They may not contain `..`, except that it separates a tenant from its stage. See
-    `components.stages`.
+    `components.naming.stages`.
 
     The IDs alone do not tell whether a function has its default name or its fallback name. Take `name` and
     `stack` from an ID that comes from a record, from an object, or from `FunctionNames.resolve`. It is equal

@@ -12,7 +12,7 @@ from automation.function_stacks.objects import uid_of
 from automation.function_stacks.steps import JOB, name_of
 from automation.functions.program import SERVICE_TYPE
 from automation.ports import Snapshot
-from components.declarations import Component, Resource
+from components.resources.declarations import Component, Resource
 from kn_common.state_storage.errors import CheckpointRefused
 from kn_common.state_storage.stack_files import checkpoint_version, is_placeholder
 from kn_common.state_storage.stack_names import StackRef

@@ -35,7 +35,7 @@ from automation.function_stacks.steps import JOB, plan_steps, step_of
 from automation.function_stacks.update import Update
 from automation.functions.plan_model import Step
 from automation.ports import ResourceGone, Snapshot, StackEntry, StackMoved
-from components.declarations import Program
+from components.resources.declarations import Program
 from kn_common.state_storage.errors import (
     BackendError,
     CheckpointRefused,

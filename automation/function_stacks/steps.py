@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from automation.functions.plan_model import Difference, Step
-from components.declarations import Component, Resource
+from components.resources.declarations import Component, Resource
 from kn_common import quantities
 
 Json = dict[str, Any]

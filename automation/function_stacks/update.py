@@ -30,7 +30,7 @@ from automation.function_stacks.objects import (
 )
 from automation.function_stacks.steps import JOB, PlannedStep, plan_steps, with_fields_of
 from automation.functions.program import retain_applied_outputs
-from components.declarations import Program, Resource
+from components.resources.declarations import Program, Resource
 from kn_common.state_storage.stack_files import Storage, checkpoint_version
 from kn_common.state_storage.stack_names import StackRef
 from kn_common.system import System

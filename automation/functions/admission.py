@@ -10,9 +10,10 @@ from automation.events.model import BuildComplete, BuildFailed, FunctionDeploy, 
 from automation.functions import build_results, tenant_images
 from automation.functions.automatic_rollback import NO_LIMIT
 from automation.settings import UNORDERED_TRIGGERS, AutomationSettings
-from components import naming, stages
+from components import naming
 from components.manifests.function_connections import FUNCTIONS
 from components.manifests.placement import ANYWHERE
+from components.naming import stages
 from components.settings.tenant_placement import Workload
 
 

@@ -21,7 +21,7 @@ from typing import Final
 from automation.api_types.builds import QueuePositionJson
 from automation.events.model import FunctionId, Priority
 from automation.settings import BuildLimits
-from components import stages
+from components.naming import stages
 
 _HEAD_START: Final[Mapping[str, datetime.timedelta]] = {
     Priority.LOW: datetime.timedelta(minutes=-15),

@@ -7,7 +7,7 @@ from typing import Final
 
 from automation.functions import texts
 from automation.functions.conditions import Condition, Level, Reason, Remedy
-from components import stages
+from components.naming import stages
 
 _MAX_NAMED_TENANTS: Final = 5
 _MAX_TENANTS_WITH_LOSSES: Final = 20

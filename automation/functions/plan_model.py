@@ -19,8 +19,8 @@ from automation.api_types.plans import (
 )
 from automation.events.job_limits import JobLimits
 from automation.functions.plan_permissions import Permission, granted_permissions, is_function, object_name
+from components.constants.prices import CORE_HOUR, GIB_HOUR, HOURS_IN_A_MONTH
 from components.manifests.function import list_pod_containers, read_keep_warm_seconds
-from components.prices import CORE_HOUR, GIB_HOUR, HOURS_IN_A_MONTH
 from kn_common import quantities
 
 

@@ -21,10 +21,7 @@ from automation.functions.state import Build, BuildStatus, Deployment, FunctionS
 from automation.settings import AutomationSettings
 from automation.source import proxy_builds
 from automation.source.protocols import LAMBDA
-from components import naming, stages
-from components.declarations import Program, type_token
-from components.event_paths import BUILD_RESULTS_PATH, SINGLE_ATTEMPT_QUERY
-from components.function_stack import build_component, function_component
+from components import naming
 from components.manifests import invocation_records, public_address, replay_test
 from components.manifests.build_args import BuildArgs, BuildIsolation
 from components.manifests.function import SERVING, WEB, FunctionArgs, knative_service, max_concurrent_events
@@ -42,6 +39,10 @@ from components.manifests.invocation_records import RecordSupport
 from components.manifests.notifi import build_notifi_variables
 from components.manifests.observability import telemetry
 from components.manifests.public_address import PublicAddress
+from components.naming import stages
+from components.naming.event_paths import BUILD_RESULTS_PATH, SINGLE_ATTEMPT_QUERY
+from components.resources.declarations import Program, type_token
+from components.resources.function_stack import build_component, function_component
 from components.settings import function_roles
 from components.settings.tenant_placement import Workload
 from kn_common import quantities

@@ -9,8 +9,8 @@ from automation.api_types.functions import FunctionSummaryJson, QuotaUsageJson
 from automation.events.configuration import Configuration
 from automation.functions.program import resource_args
 from automation.functions.state import FunctionState
-from components import stages
 from components.manifests.function import FunctionArgs
+from components.naming import stages
 from components.settings.tenant_quotas import MIB, Quota
 from kn_common import quantities
 

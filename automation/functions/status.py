@@ -41,7 +41,7 @@ from automation.functions.remedies import (
 from automation.functions.rollback_evidence import Outcome, count_evidence
 from automation.functions.shortages import Shortage, shortage_conditions
 from automation.functions.waiting_outcomes import WaitingOutcomes, stopped_function_conditions
-from components import stages
+from components.naming import stages
 
 if TYPE_CHECKING:  # The CLI cannot import it.
     from automation.functions.pod_status import ProcessExit

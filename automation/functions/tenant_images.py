@@ -8,8 +8,9 @@ from collections.abc import Iterable
 
 from automation.settings import AutomationSettings
 from automation.source import languages
-from components import image_names, naming
+from components import naming
 from components.manifests import aws_regions
+from components.naming import image_names
 
 
 def select_own_path(tenant: str, settings: AutomationSettings) -> str:

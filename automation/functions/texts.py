@@ -11,7 +11,8 @@ from automation.api_types.functions import FunctionJson, RevisionJson
 from automation.api_types.plans import PlanJson
 from automation.api_types.rollouts import RolloutJson
 from automation.api_types.runs import StepJson
-from components import naming, stages
+from components import naming
+from components.naming import stages
 
 SHORT_RUN_ID_LENGTH: Final = 8
 """Length of the run ID prefix that is printed. It is enough to identify the run."""

@@ -64,8 +64,8 @@ from automation.outbox.sinks import AsyncEventSink, EventRejected
 from automation.periodic.periodic_tasks import ShouldStop
 from automation.settings import UNORDERED_TRIGGERS
 from components import naming
-from components.event_paths import MISSED_HEADER
-from components.stages import owner_of
+from components.naming.event_paths import MISSED_HEADER
+from components.naming.stages import owner_of
 from kn_common.system import REAL, System
 
 _JSON: Final = "application/json"

@@ -36,7 +36,7 @@ from automation.invocations.web_requests import WebRequest
 from automation.outbox.cloudevents import Message
 from automation.outbox.sinks import EventRejected, EventSink
 from automation.settings import UNORDERED_TRIGGERS
-from components.event_paths import ORDERED_HEADER
+from components.naming.event_paths import ORDERED_HEADER
 from kn_common.system import REAL, System
 
 MAX_CONCURRENT_INVOCATIONS: Final = 32

@@ -10,9 +10,9 @@ from automation.functions.build_queue import BuildJob, BuildQueue
 from automation.functions.job_status import job_end
 from automation.functions.quota_usage import usage_of_requests
 from automation.settings import BuildLimits
+from components.constants.prices import CORE_HOUR, GIB_HOUR
 from components.manifests import job_run
 from components.manifests.function import CONTAINER
-from components.prices import CORE_HOUR, GIB_HOUR
 from kn_common.kubernetes_client.pod_resources import parse_quantity
 
 Json = Mapping[str, Any]

@@ -16,7 +16,7 @@ from automation.errors import InvalidEvent
 from automation.events.event_content import Content
 from automation.events.function_ids import tenant_of
 from automation.events.model import FunctionId
-from components import stages
+from components.naming import stages
 
 MEDIA_TYPE: Final = "application/vnd.knative-lambda.subscribers+json"
 NO_SUBSCRIBERS_HEADER: Final = "x-no-subscribers"

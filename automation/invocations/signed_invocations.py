@@ -25,7 +25,7 @@ from automation.errors import (
 from automation.events.model import EventMeta, Reply, ResponseEvent
 from automation.events.results import MIN_ERROR_STATUS
 from automation.ports import ObjectStore
-from components import stages
+from components.naming import stages
 from kn_common.system import REAL, System
 
 FOLDER: Final = "runs/signed/"

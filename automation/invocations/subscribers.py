@@ -25,9 +25,9 @@ from automation.events.types import PING, TYPE_PREFIX
 from automation.invocations.chains import is_secondary_failure
 from automation.invocations.event_sources import default_source, may_name_function, source_aliases
 from automation.invocations.routing_decisions import Audience
-from components import stages
 from components.manifests.function import START_EVENT
 from components.manifests.schedule import SCHEDULE_EXTENSION
+from components.naming import stages
 
 Attributes = Mapping[str, Any]
 

@@ -14,8 +14,7 @@ from automation.metering import intervals
 from automation.metering.intervals import Interval
 from automation.metering.records import HOUR, STORE_SECONDS, HourRecord, key_of, load_record, start_of_hour
 from automation.ports import ObjectStore
-from components import stages
-from components.naming import USAGE
+from components.naming import USAGE, stages
 from kn_common.system import System
 
 MAX_DAYS: Final = 100

@@ -24,7 +24,8 @@ from automation.outbox.audit_store import ENVIRONMENT, AuditStore
 from automation.outbox.sinks import EventRejected, GuardedSink
 from automation.periodic.periodic_tasks import ShouldStop
 from automation.ports import ObjectStore
-from components import naming, stages
+from components import naming
+from components.naming import stages
 from kn_common.system import System
 
 TASK: Final = "audit events"

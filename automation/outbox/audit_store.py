@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from automation.concurrency.listings import Scan, TimeIndex, reverse_timestamp
 from automation.ports import ObjectStore
-from components import stages
+from components.naming import stages
 from kn_common.system import System
 
 _INDEX: Final = TimeIndex("runs/audit/all/", "runs/audit/tenants/")

@@ -44,7 +44,7 @@ from automation.quotas.stage_expiries import Expiry
 from automation.settings import AutomationSettings
 from automation.stages.inventory import Stage, read_stages
 from automation.updates.event_processor import is_image_missing
-from components import stages
+from components.naming import stages
 
 
 def check_spec(event: FunctionEvent, settings: AutomationSettings) -> FunctionEvent:

@@ -36,7 +36,7 @@ from automation.secrets.secret_changes import (
     SecretChange,
     Status,
 )
-from components import stages
+from components.naming import stages
 
 TASK: Final = "secret changes"
 IDLE_SECONDS: Final = 15.0

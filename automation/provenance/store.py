@@ -32,7 +32,8 @@ from automation.provenance.sbom import read_scanner_log, validate_sbom
 from automation.provenance.signatures import sign_statement
 from automation.provenance.statements import build_statement
 from automation.settings import AutomationSettings
-from components import naming, stages
+from components import naming
+from components.naming import stages
 from kn_common.system import REAL, System
 
 MAX_SEARCH_RESULTS: Final = 100

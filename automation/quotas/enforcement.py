@@ -22,7 +22,7 @@ from automation.quotas.reservations import Amounts, Reservations
 from automation.quotas.stage_expiries import Expiries
 from automation.quotas.tenant_records import TenantRecords
 from automation.settings import AutomationSettings
-from components import stages
+from components.naming import stages
 from components.settings.tenant_quotas import KEY, Quota
 from kn_common.system import System
 

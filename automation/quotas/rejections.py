@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from automation.errors import QuotaExceeded
-from components import stages
+from components.naming import stages
 from components.settings.tenant_quotas import Quota
 
 _INSTANCE_QUOTAS: Final = (Quota.INSTANCES, Quota.PUBLIC_INSTANCES)

@@ -12,7 +12,8 @@ from typing import Final
 
 from automation.concurrency.listings import Bucket, TenantKeys
 from automation.ports import ObjectStore
-from components import naming, stages
+from components import naming
+from components.naming import stages
 from kn_common.system import System
 
 TENANT_KEYS: Final = (TenantKeys(naming.TEMPORARY_STAGES),)

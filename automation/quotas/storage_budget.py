@@ -14,8 +14,8 @@ from automation.concurrency.documents import Document, Documents
 from automation.concurrency.listings import TenantKeys
 from automation.events.model import FunctionId
 from automation.ports import ObjectStore
-from components import stages
 from components.manifests.storage_volume import BYTES_PER_INODE
+from components.naming import stages
 from kn_common.system import REAL, System
 
 FOLDER: Final = "_budgets"

@@ -20,7 +20,8 @@ from automation.functions.state import Shutdown
 from automation.periodic.periodic_tasks import ShouldStop
 from automation.periodic.task_leases import TaskCursor
 from automation.settings import BuildLimits
-from components import naming, stages
+from components import naming
+from components.naming import stages
 from components.settings.tenant_quotas import Limits, Quota
 from kn_common.system import System
 

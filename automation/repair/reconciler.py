@@ -26,7 +26,7 @@ from automation.ports import DeploymentEngine, Snapshot, StackEntry
 from automation.quotas.tenant_records import TenantRecords
 from automation.repair.renewals import Renewals
 from automation.settings import AutomationSettings
-from components.declarations import Program
+from components.resources.declarations import Program
 
 RECONCILER_SECONDS: Final = 30.0
 """Interval between runs."""

@@ -17,7 +17,8 @@ from automation.ports import ObjectStore
 from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.reservations import Amounts
 from automation.secrets.secret_values import Data, list_versions, select_keys, user_keys
-from components import naming, stages
+from components import naming
+from components.naming import stages
 from components.settings.tenant_quotas import Quota
 from kn_common.system import REAL, System
 

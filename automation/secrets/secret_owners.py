@@ -16,7 +16,8 @@ from automation.function_stacks.claims import Claims
 from automation.function_stacks.function_list import FunctionList
 from automation.ports import ObjectStore
 from automation.secrets.function_secrets import list_indexed, secret_name_of
-from components import naming, stages
+from components import naming
+from components.naming import stages
 
 
 class _Use(NamedTuple):

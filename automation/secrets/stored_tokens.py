@@ -19,7 +19,7 @@ from typing import Any, Final, Protocol, TypeVar
 from automation.concurrency.requesters import PLATFORM, acting_as, requester
 from automation.concurrency.threads import BoundedExecutor
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
-from components import stages
+from components.naming import stages
 from kn_common.system import REAL, System
 
 CACHE_SECONDS: Final = 2.0

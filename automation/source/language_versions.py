@@ -45,7 +45,7 @@ EXPECTED_END_OF_SUPPORT: Final[Mapping[str, str]] = {
     "Knative 1.23": "2027-02-02",
     "RabbitMQ 4.3": "2026-11-30",
 }
-"""The versions of components/operator_releases.py. The dates move with later releases, so they only warn."""
+"""The versions that components/constants pins. The dates move with later releases, so they only warn."""
 
 _OFFICIAL_IMAGES: Final = "public.ecr.aws/docker/library"
 """Docker's official images, in a registry without accounts and daily pull limits."""
@@ -164,7 +164,7 @@ def missing_release_warnings(today: datetime.date) -> Iterator[str]:
     """Yield a message for each language whose next release was due two months ago, and for old operators."""
     for release, end in EXPECTED_END_OF_SUPPORT.items():
         if end <= (today + NOTICE_PERIOD).isoformat():
-            yield f"support for {release} is due to end on {end}: see components/operator_releases.py"
+            yield f"support for {release} is due to end on {end}: see components/constants"
     for name, versions in END_OF_LIFE.items():
         newest, end = list(versions.items())[-1]
         support_months, interval_months = _RELEASE_CYCLE[name]

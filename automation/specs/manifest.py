@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 from automation.errors import InvalidEvent
 from automation.specs.overrides import apply_override, is_stage_key, select_keys, to_snake_case
 from automation.specs.variables import find_variable_problems, variables_of
-from components.stages import STAGE_ALLOWED, WILDCARD
+from components.naming.stages import STAGE_ALLOWED, WILDCARD
 from kn_common import textfiles
 
 MANIFESTS: Final = ("function.yaml", "function.yml")

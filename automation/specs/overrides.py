@@ -6,7 +6,7 @@ from fnmatch import fnmatchcase
 from typing import Any, Final
 
 from automation.specs.variables import variables_as_list, variables_of
-from components.stages import PRODUCTION, WILDCARD, is_stage
+from components.naming.stages import PRODUCTION, WILDCARD, is_stage
 
 _ALIASES: Final = {
     "answers": "emits",

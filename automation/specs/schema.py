@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from automation import schemas
 from automation.events.function_spec.aliases import DOCUMENTED_NAMES
-from components.stages import STAGE_ALLOWED
+from components.naming.stages import STAGE_ALLOWED
 
 _SYNONYMS: Final = {
     "cpu": "resources.limits.cpu",

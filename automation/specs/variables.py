@@ -69,8 +69,8 @@ def find_variable_problems(spec: Mapping[str, Any], path: str) -> Iterator[tuple
 
 def find_platform_names(names: Collection[str]) -> Iterator[str]:
     """Yield a warning for each variable whose name belongs to the platform or to the CLI."""
-    from components import stages
     from components.manifests.function_variables import RESERVED
+    from components.naming import stages
 
     for name in names:
         if name == stages.VARIABLE:

@@ -11,7 +11,7 @@ from automation.functions.state import Phase
 from automation.ports import ObjectStore
 from automation.quotas.stage_expiries import Expiries
 from automation.secrets.function_secrets import list_indexed
-from components import stages
+from components.naming import stages
 
 
 @dataclass

@@ -31,7 +31,8 @@ from automation.outbox import cloudevents
 from automation.periodic.periodic_tasks import Isolated, ShouldStop
 from automation.quotas.stage_expiries import Expiry
 from automation.stages.inventory import Stage, read_stages
-from components import naming, stages
+from components import naming
+from components.naming import stages
 
 EXPIRY_SECONDS: Final = 30.0
 """Interval between checks for expired stages."""

@@ -38,7 +38,8 @@ from automation.runs.summary_store import SummaryStore
 from automation.settings import AutomationSettings
 from automation.status.crash_loops import CrashLoops
 from automation.status.schedules import ScheduleMonitor
-from components import naming, stages
+from components import naming
+from components.naming import stages
 
 TASK: Final = "alerts"
 ALERT_SECONDS: Final = 30.0

@@ -25,7 +25,7 @@ from automation.rollouts.rollout_watcher import ServiceObserver
 from automation.runs.failure_summary import FailureSummary
 from automation.runs.record import FAILED
 from automation.runs.store import RunStore
-from components.declarations import Program
+from components.resources.declarations import Program
 
 FAILURE_CHECK_SECONDS: Final = 30.0
 """Interval of the check for failed invocations, and minimum interval between scans."""

@@ -11,7 +11,7 @@ from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.jobs import read_running_jobs
 from automation.quotas.storage import StorageQuota
 from automation.secrets.function_secrets import list_indexed
-from components import stages
+from components.naming import stages
 from components.settings.tenant_quotas import Quota
 
 

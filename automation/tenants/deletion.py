@@ -22,7 +22,8 @@ from automation.secrets.stored_tokens import StoredTokens
 from automation.stages.inventory import Stage
 from automation.stages.manager import StageManager
 from automation.tenants.erasure import Erasure
-from components import naming, stages
+from components import naming
+from components.naming import stages
 
 TASK: Final = "tenant-deletions"
 CHECK_SECONDS: Final = 3.0

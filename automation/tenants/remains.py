@@ -4,7 +4,8 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from automation.functions.tenant_images import select_own_path
 from automation.settings import AutomationSettings
-from components import naming, stages
+from components import naming
+from components.naming import stages
 from components.settings import function_connections, function_roles, tenant_placement
 
 

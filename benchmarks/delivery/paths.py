@@ -18,9 +18,9 @@ from benchmarks.delivery.load import Target
 from benchmarks.main import NO_QUOTAS
 from benchmarks.other_release import use_control_plane
 from components import naming
-from components.event_paths import CUSTOM_EVENTS_PATH
 from components.manifests import consumer
 from components.manifests.function import START_EVENT
+from components.naming.event_paths import CUSTOM_EVENTS_PATH
 from components.settings.delivery import EVENT_TYPES, DeliverySettings
 from kn_common.ports import reserve_port
 from local.client import TRIGGERS, Client

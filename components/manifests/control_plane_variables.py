@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from components.delivery_modes import DELIVERIES
+from components.constants.delivery_modes import DELIVERIES
 from components.manifests.function_defaults import (
     MAX_TIMEOUT_SECONDS,
     SOURCE_FILE_BYTES,

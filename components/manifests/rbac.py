@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from components.engines import AUTOMATION_API, EMBEDDED
+from components.constants.engines import AUTOMATION_API, EMBEDDED
 from components.manifests import iam, kaniko
 from components.manifests.metadata import Manifest, manifest_of, platform_meta
 from components.manifests.rabbitmq_topology import KINDS

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from components import naming
-from components.delivery_modes import AMQP, DELIVERIES, TRIGGERS
+from components.constants.delivery_modes import AMQP, DELIVERIES, TRIGGERS
 from components.manifests.schedule import PING
 from components.settings import values
 from components.settings.event_signature_keys import signature_key

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import ClassVar, Final
 
-from components.engines import EMBEDDED
+from components.constants.engines import EMBEDDED
 from components.settings import values
 from components.settings.fields import Group, setting
 

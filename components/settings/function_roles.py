@@ -10,8 +10,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from components import stages
-from components.naming import is_label_value
+from components.naming import is_label_value, stages
 
 _EXAMPLE_ARN: Final = "arn:aws:iam::123456789012:role/orders"
 _ROLE_ARN: Final = re.compile(r"arn:aws[a-z-]*:iam::\d{12}:role/(?:[!-~]+/)?[\w+=,.@-]{1,64}", re.ASCII)

@@ -3,9 +3,8 @@
 from dataclasses import dataclass
 from typing import Final
 
-from components.knative_versions import PINNED_VERSION, load_releases
-from components.manifests.knative import EVENTING
-from components.operator_releases import (
+from components.constants.knative_versions import PINNED_VERSION, load_releases
+from components.constants.operator_releases import (
     CERT_MANAGER,
     CLUSTER_OPERATOR,
     EVENTING_RABBITMQ,
@@ -14,6 +13,7 @@ from components.operator_releases import (
     RABBITMQ_NAMESPACE,
     TOPOLOGY_OPERATOR,
 )
+from components.manifests.knative import EVENTING
 from components.settings import values
 from components.settings.fields import Group, setting
 from components.settings.shared_settings import SharedSettings

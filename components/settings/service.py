@@ -4,11 +4,11 @@ import dataclasses
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar, Final
 
-from components.event_paths import EVENT_PATHS
 from components.manifests.capacity import Capacity
 from components.manifests.containers import Compute
 from components.manifests.server_variables import LOG_LEVELS, ProgramVariables, RateVariables
 from components.naming import MAX_CERTIFICATE_HOST
+from components.naming.event_paths import EVENT_PATHS
 from components.settings import values
 from components.settings.environment_defaults import CAPACITIES
 from components.settings.event_signature_keys import parse_key_line

@@ -14,7 +14,7 @@ import pulumi
 from pulumi.runtime.config import CONFIG, is_config_secret
 
 from components import naming
-from components.engines import EMBEDDED, ENGINE_VARIABLE, ENGINES
+from components.constants.engines import EMBEDDED, ENGINE_VARIABLE, ENGINES
 from components.manifests import stores
 from components.manifests.capacity import Capacity
 from components.manifests.control_plane_variables import CLAIMED, CREATED, ControlPlaneVariables
@@ -239,7 +239,7 @@ class PlatformSettings(Group):
                 "policies cannot distinguish its ports; remove mesh or, if all tenants trust each other, set "
                 "tenantIsolation to false"
             )
-        if self.capacity and not self.storage_ownership and "storageExpiry" not in self.explicit_keys:
+        if not (self.is_local or self.storage_ownership or "storageExpiry" in self.explicit_keys):
             errors.append(
                 f"storageExpiry is required, as the stack does not create {self.storage.context_bucket}; "
                 "set it to true if only this environment uses that bucket, and the control plane may delete "
@@ -263,11 +263,16 @@ class PlatformSettings(Group):
             f"allowedRegistries is {','.join(self.allowed_registries)!r}, which does not include {image}; "
             f"{remedy}"
             for image, remedy in remedies.items()
-            if self.capacity and not self._allows(image.rpartition(" ")[2])
+            if not self.is_local and not self._allows(image.rpartition(" ")[2])
         ]
 
     def _allows(self, image: str) -> bool:
         return f"{image}/".startswith(tuple(f"{allowed}/" for allowed in self.allowed_registries))
+
+    @property
+    def is_local(self) -> bool:
+        """Whether this is the local platform, which emulates Knative, RabbitMQ and the stores."""
+        return self.environment == "local"
 
     @property
     def capacity(self) -> Capacity | None:
@@ -278,7 +283,7 @@ class PlatformSettings(Group):
     @property
     def joined_mesh(self) -> Mesh | None:
         """The service mesh. None if there is none, as in `local`."""
-        return MESHES[self.mesh] if self.mesh and self.capacity else None
+        return MESHES[self.mesh] if self.mesh and not self.is_local else None
 
     @property
     def uses_pod_identity(self) -> bool:

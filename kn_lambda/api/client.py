@@ -12,7 +12,7 @@ from automation.api_types.functions import FunctionJson, FunctionListJson, Funct
 from automation.api_types.plans import PendingPlanJson, PlanListJson
 from automation.api_types.runs import RunDetailsJson, RunJson, RunListJson
 from automation.functions.texts import describe_unreadable
-from components import stages
+from components.naming import stages
 from kn_lambda.api.responses import (
     Response,
     error_from_response,

@@ -13,7 +13,7 @@ from typing import Any, Final
 from urllib.parse import quote
 
 from automation.api_types.plans import PendingPlanJson
-from components import stages
+from components.naming import stages
 from kn_lambda.api.client import Service
 from kn_lambda.api.responses import NO_SERVER_ERRORS
 from kn_lambda.config.settings import Settings, parse_stage

@@ -6,7 +6,7 @@ from argparse import Namespace
 from typing import Final
 
 from automation.api_types.builds import BuildListJson, BuildOutcomeJson
-from components import stages
+from components.naming import stages
 from kn_lambda.api.client import Service
 from kn_lambda.api.connection import connect_service
 from kn_lambda.api.transport import build_path

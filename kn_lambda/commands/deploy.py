@@ -19,7 +19,7 @@ from automation.specs.variables import (
     variables_as_list,
     variables_of,
 )
-from components import stages
+from components.naming import stages
 from kn_lambda.api.client import Service
 from kn_lambda.api.function_secrets import function_secret_name
 from kn_lambda.api.targets import announce_targets

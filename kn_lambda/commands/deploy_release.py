@@ -23,7 +23,7 @@ from automation.api_types.functions import FunctionJson
 from automation.api_types.plans import ReplyJson
 from automation.functions.status import deployment_outcome
 from automation.functions.texts import describe_rollout_traffic
-from components import stages
+from components.naming import stages
 from kn_lambda.api.client import Service
 from kn_lambda.api.rejections import raise_if_fatal
 from kn_lambda.api.targets import announce_targets

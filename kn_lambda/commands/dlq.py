@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from automation.api_types.status import ConditionJson
 from automation.functions.texts import pluralize
-from components import stages
+from components.naming import stages
 from kn_lambda.api.client import Service
 from kn_lambda.api.connection import connect_service
 from kn_lambda.api.targets import announce_targets

@@ -12,7 +12,7 @@ from typing import Final
 
 from automation.api_types.status import ConditionJson
 from automation.functions.texts import describe_unreadable
-from components import stages
+from components.naming import stages
 from kn_lambda.api.client import Service, version_mismatch
 from kn_lambda.api.connection import connect_service, settings_from_args
 from kn_lambda.api.proxies import Endpoint

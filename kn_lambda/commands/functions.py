@@ -14,7 +14,8 @@ from automation.functions.backlog import Backlog
 from automation.functions.texts import describe_unreadable
 from automation.runs.start_texts import describe_cold_starts
 from automation.source.language_versions import DEFAULTS, END_OF_LIFE, find_end_of_life, split_runtime
-from components import naming, stages
+from components import naming
+from components.naming import stages
 from kn_lambda.api.client import Service
 from kn_lambda.api.connection import connect_service
 from kn_lambda.api.transport import function_path

@@ -7,7 +7,7 @@ from typing import Any
 
 from automation.functions.texts import describe_unreadable
 from automation.logs.lines import parse_printed
-from components import stages
+from components.naming import stages
 from kn_lambda.api.client import Service
 from kn_lambda.api.connection import connect_service
 from kn_lambda.api.transport import build_path, function_path

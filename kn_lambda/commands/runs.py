@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from automation.api_types.runs import EventStatusJson, RunDetailsJson, RunJson, RunListJson, TraceJson
 from automation.functions import texts
-from components import stages
+from components.naming import stages
 from kn_lambda.api.client import Service
 from kn_lambda.api.connection import connect_service
 from kn_lambda.api.transport import build_path

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from automation.functions.texts import VARIABLE_NAME, secret_command
 from automation.specs.variables import find_platform_names
-from components import stages
+from components.naming import stages
 from kn_lambda.api.client import Service
 from kn_lambda.api.connection import connect_service
 from kn_lambda.api.function_secrets import FunctionSecret, SecretOwner, fetch_keys, open_secret

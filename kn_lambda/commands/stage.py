@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from http import HTTPStatus
 from typing import Any
 
-from components import stages
+from components.naming import stages
 from kn_lambda.api.connection import connect_service
 from kn_lambda.api.responses import error_from_response
 from kn_lambda.api.transport import build_path

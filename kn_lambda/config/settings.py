@@ -201,7 +201,8 @@ def resolve_stage(
 
 def parse_stage(name: str, origin: str) -> str:
     """Validate a stage name, and return it, or an empty string for production. Raises CommandError."""
-    from components import naming, stages
+    from components import naming
+    from components.naming import stages
 
     if not name.strip():
         raise CommandError(

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from automation.api_types.functions import FunctionJson
-from components import stages
+from components.naming import stages
 from kn_lambda.api.client import Service
 from kn_lambda.config.settings import parse_stage
 from kn_lambda.errors import CommandError, Exit

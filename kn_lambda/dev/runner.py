@@ -17,10 +17,10 @@ from automation.events.function_spec.settings import durable_limits, http_settin
 from automation.events.schedules import schedules
 from automation.events.triggers import returned_event_types, subscriptions
 from automation.specs.variables import variables_of
-from components import stages
 from components.manifests.function_connections import FUNCTIONS, FUNCTIONS_URL
 from components.manifests.function_defaults import RETRIES
 from components.manifests.function_variables import RETRY_ERRORS, DurableVariables, default_aws_variables
+from components.naming import stages
 from kn_common.ports import LOCALHOST
 from kn_lambda.dev.client import TENANT, Target
 from kn_lambda.dev.debugging import Debugger, stable_work_dir

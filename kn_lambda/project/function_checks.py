@@ -10,7 +10,7 @@ from typing import Any, Final
 from automation.specs.manifest import MANIFESTS, Manifest
 from automation.specs.overrides import apply_override
 from automation.specs.variables import choose_secrets, expand_secrets, variables_of
-from components.stages import PRODUCTION
+from components.naming.stages import PRODUCTION
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.project.function_yaml import load_manifest
 from kn_lambda.project.stage_overrides import find_dropped_secrets, find_unapplied_keys, suggest_key

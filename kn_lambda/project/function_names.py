@@ -66,7 +66,8 @@ def qualify_name(name: str, settings: "Settings") -> str:
 def qualify_tenant(tenant: str, settings: "Settings") -> str:
     """Return a tenant's ID in the selected stage, unless it already names a stage. Raises CommandError."""
     from automation.events.function_ids import TENANT_ID
-    from components import naming, stages
+    from components import naming
+    from components.naming import stages
 
     owner, stage = stages.split_tenant(tenant)
     if not TENANT_ID.accepts(tenant):
@@ -102,14 +103,14 @@ def select_scope(args: Namespace, settings: "Settings") -> str:
 
 def listed_stage(settings: "Settings") -> str:
     """Return the stage that lists show: the selected one, or else that of the default tenant."""
-    from components import stages
+    from components.naming import stages
 
     return settings.stage or stages.stage_of(settings.third_party)
 
 
 def is_in_stage(tenant_id: str, settings: "Settings") -> bool:
     """Return whether a tenant ID belongs to the stage that lists show."""
-    from components import stages
+    from components.naming import stages
 
     return stages.stage_of(tenant_id) == listed_stage(settings)
 
@@ -156,7 +157,7 @@ def reject_other_tenant(args: Namespace) -> None:
     """Raise CommandError if a full name in the arguments contradicts `--tenant`."""
     if not (flag := vars(args).get("third_party")):
         return
-    from components import stages
+    from components.naming import stages
 
     values = vars(args)
     for name in (*values.get("names", ()), values.get("name"), values.get("build"), values.get("all")):

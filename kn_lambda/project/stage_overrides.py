@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from automation.specs.overrides import select_keys
 from automation.specs.variables import variables_of
-from components.stages import PRODUCTION, WILDCARD
+from components.naming.stages import PRODUCTION, WILDCARD
 from kn_lambda.similar_names import resembles_production
 
 _NEAR_MISS_RATIO: Final = 0.75

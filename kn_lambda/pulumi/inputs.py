@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from automation.functions.texts import VARIABLE_NAME
 from automation.specs.variables import find_variable_problems
-from components.stages import PRODUCTION, STAGE_ALLOWED, is_stage
+from components.naming.stages import PRODUCTION, STAGE_ALLOWED, is_stage
 from engine.provider import CheckFailure, DiffKind, DiffResult, Properties, PropertyDiff
 from engine.values.model import UNKNOWN, Secret, contains_secret, contains_unknown, same, secret, unwrap
 

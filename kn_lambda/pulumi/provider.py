@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from automation.api_types.functions import FunctionJson
-from components import stages
+from components.naming import stages
 from engine.provider import (
     CheckFailure,
     CheckResult,

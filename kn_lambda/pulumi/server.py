@@ -23,7 +23,7 @@ from pulumi.runtime.proto import (
     status_pb2,
 )
 
-from components.version import VERSION
+from components.constants.version import VERSION
 from engine.provider import CheckResult, DiffResult, PartialFailure, Properties, ProviderError
 from engine.values.wire import from_struct, to_struct
 from kn_common.kubernetes_client import progress

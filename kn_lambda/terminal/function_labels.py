@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from contextvars import ContextVar
 from typing import Final
 
-from components import stages
+from components.naming import stages
 from kn_lambda.terminal.hints import find_commands
 
 _FULL_NAME: Final = re.compile(

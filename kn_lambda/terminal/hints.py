@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from contextvars import ContextVar
 from typing import Any, Final, NamedTuple
 
-from components import stages
+from components.naming import stages
 from kn_lambda.command_list import COMMANDS, STAGE_COMMANDS
 from kn_lambda.terminal.flags import Option, list_options
 

@@ -3,7 +3,7 @@
 from automation.api_types.runs import DeliveryJson, EventStatusJson
 from automation.dead_letters import display
 from automation.functions import texts
-from components import stages
+from components.naming import stages
 from kn_lambda.project.function_names import name_of
 from kn_lambda.terminal.function_labels import add_stage_column
 from kn_lambda.terminal.output import Output, table

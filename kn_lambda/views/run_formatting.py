@@ -12,7 +12,7 @@ from automation.api_types.runs import LogLineJson, RunDetailsJson, RunJson, Step
 from automation.functions import texts, time_texts
 from automation.logs.lines import parse_printed
 from automation.runs import run_texts, start_texts
-from components import stages
+from components.naming import stages
 from kn_common.terminal_text import to_one_line
 from kn_lambda.project.function_names import name_of
 from kn_lambda.terminal.output import Output, table, truncate_to_seconds

@@ -5,7 +5,7 @@ from typing import Final
 
 from automation.events.model import Sender
 from automation.secrets.stored_tokens import StoredToken
-from components import stages
+from components.naming import stages
 from components.settings.token_rules import APPROVE, DATA, DEPLOY, OPERATE, RIGHTS
 from service.http.errors import AccessDenied
 

@@ -4,7 +4,7 @@ from starlette.requests import Request
 
 from automation.errors import FunctionUnknown
 from automation.events.model import FunctionId
-from components import stages
+from components.naming import stages
 from service.http.errors import AccessDenied, NotFound
 from service.route_policy import TenantScope
 

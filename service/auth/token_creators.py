@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Final
 
 from automation.secrets.stored_tokens import StoredToken
-from components import stages
+from components.naming import stages
 from components.settings.token_rules import TokenLine, digest_of
 from service.auth.holders import Holder
 

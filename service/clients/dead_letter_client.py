@@ -38,7 +38,7 @@ from automation.outbox.audit_log import AuditEntry, AuditLog
 from automation.runs.record import CALL, Run
 from automation.runs.store import Runs
 from automation.settings import AutomationSettings
-from components.event_paths import FUNCTION_DELIVERY_PATH
+from components.naming.event_paths import FUNCTION_DELIVERY_PATH
 from components.settings.token_rules import OPERATE
 from service.auth.data_access import DataAccess
 from service.auth.sessions import PERMISSIONS_HEADER, SCHEME, Sessions

@@ -11,7 +11,7 @@ from automation.dead_letters.filters import MAX_COUNT
 from automation.dead_letters.stores import DeadLetterQueue
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.function_filter import FunctionFilter
-from components import stages
+from components.naming import stages
 from service.clients.dead_letter_client import DeadLetterGateway
 
 

@@ -9,7 +9,6 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from automation.events.size_limits import MAX_API_BYTES
-from components.event_paths import EVENT_PATHS
 from components.manifests.server_variables import (
     HttpVariables,
     ProgramVariables,
@@ -17,6 +16,7 @@ from components.manifests.server_variables import (
     SignatureSettings,
     TlsSettings,
 )
+from components.naming.event_paths import EVENT_PATHS
 from components.settings.fields import arguments
 from components.settings.identity import IdentitySettings as IdentityOptions
 from components.settings.identity import rights_of, tenant_problem

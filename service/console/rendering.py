@@ -20,7 +20,8 @@ from automation.functions.conditions import Reason
 from automation.functions.status import status_of
 from automation.runs import run_texts, start_texts
 from automation.source.language_versions import find_end_of_life
-from components import naming, stages
+from components import naming
+from components.naming import stages
 from service.console import diff_lines, event_flow, graphs, run_steps, times
 from service.console.command_lines import format_command
 from service.console.forms import label_problem

@@ -9,7 +9,7 @@ import urllib.parse
 from dataclasses import dataclass
 from typing import Final
 
-from components import stages
+from components.naming import stages
 
 PARAMETER: Final = "third_party_id"
 """The query parameter that selects a stage, as in the API."""

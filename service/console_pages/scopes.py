@@ -4,7 +4,7 @@ from starlette.requests import Request
 
 from automation.errors import InvalidEvent
 from automation.events.function_ids import TENANT_ID
-from components import stages
+from components.naming import stages
 from service.auth.tenant_scope import select_tenant
 from service.console.scope import ALL, PARAMETER, Scope
 from service.rest.parameters import parameter_errors

@@ -13,7 +13,7 @@ from automation.events.function_filter import FunctionFilter
 from automation.logs.event_logs import LogSearch
 from automation.logs.invocation_lines import is_uncertain
 from automation.logs.lines import SECOND
-from components.stages import exact_scope, split_tenant
+from components.naming.stages import exact_scope, split_tenant
 from service.console.scope import Scope
 from service.console.trace_bars import build_chart
 from service.console_pages.function_log import to_log_line

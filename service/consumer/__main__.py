@@ -23,7 +23,7 @@ from automation.consumer.replica import Replica
 from automation.events.http_binding import is_structured
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.invocations.routing_decisions import FanOut
-from components.event_paths import FAN_OUT_PATH
+from components.naming.event_paths import FAN_OUT_PATH
 from service.consumer.backend import ResultBackend
 from service.consumer.metrics import Metrics
 from service.consumer.settings import Settings, read

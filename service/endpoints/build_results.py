@@ -19,8 +19,8 @@ from automation.events.field_readers import format_value
 from automation.events.model import BuildComplete, BuildFailed, FunctionId
 from automation.functions.state import FunctionState
 from automation.ports import BuildObserver
-from components.event_paths import BUILD_RESULTS_PATH
 from components.manifests import kaniko
+from components.naming.event_paths import BUILD_RESULTS_PATH
 from monitor import credential
 from monitor.events import Message
 from monitor.pod_status import Pod

@@ -39,9 +39,9 @@ from automation.invocations.function_lookups import FunctionLookups
 from automation.invocations.gateway_errors import is_activator_timeout
 from automation.invocations.stored_events import StoredEvents
 from automation.settings import AutomationSettings
-from components.event_paths import FUNCTION_DELIVERY_PATH, SINGLE_ATTEMPT_QUERY
 from components.manifests.function import TIMEOUT_MARGIN
 from components.manifests.function_defaults import MAX_TIMEOUT_SECONDS
+from components.naming.event_paths import FUNCTION_DELIVERY_PATH, SINGLE_ATTEMPT_QUERY
 from service.dependencies import ServiceDependencies
 from service.events.rejected_events import RejectedEvents
 from service.http.request_body import SMALL_BODY_BYTES, ByteBudget

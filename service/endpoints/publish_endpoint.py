@@ -16,7 +16,7 @@ from automation.invocations.custom_events import CustomEventRouter
 from automation.invocations.function_events import check_event, parsing_cost
 from automation.invocations.function_lookups import FunctionLookups
 from automation.runs.pods import Peer
-from components.event_paths import PUBLISH_PATH
+from components.naming.event_paths import PUBLISH_PATH
 from service.dependencies import ServiceDependencies
 from service.http.client_address import client_address, mesh_service_account
 from service.http.errors import AccessDenied

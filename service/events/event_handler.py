@@ -33,7 +33,7 @@ from automation.functions.approval_policy import PENDING_APPROVAL
 from automation.functions.replies import ACCEPTED
 from automation.invocations.responses import response_json
 from automation.ports import NULL_TRACER, Span, Tracer
-from components import stages
+from components.naming import stages
 from service.config.settings import AppSettings
 from service.events.event_quota import EventQuota
 from service.events.tenant_events import confine_event

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from automation.quotas.enforcement import TenantQuotas
-from components import stages
+from components.naming import stages
 from components.settings.tenant_quotas import Quota
 from service.http.rate_limits import TENANT, Bucket, Rate, RateLimited, touch
 

@@ -29,7 +29,8 @@ from automation.functions import tenant_images
 from automation.functions.admission import foreign_secret_problems, list_secret_variables
 from automation.invocations.subscribers import Subscribers
 from automation.settings import AutomationSettings
-from components import naming, stages
+from components import naming
+from components.naming import stages
 from service.auth.tenant_scope import require_own_function
 from service.http.errors import AccessDenied
 

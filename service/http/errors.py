@@ -8,7 +8,7 @@ from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
 from automation.errors import CallbackFailed, DependencyUnavailable, Fault, PlatformError
-from components.event_paths import CALLBACK_RECEIVER_HEADER
+from components.naming.event_paths import CALLBACK_RECEIVER_HEADER
 from service.http.rate_limits import RateLimited
 from service.http.request_context import RequestContext
 from service.http.responses import JSONResponse

@@ -16,8 +16,8 @@ from typing import IO, Final
 from automation.adapters.registry_client import ImageName, RawManifest, Repository
 from automation.errors import RegistryAccessDenied
 from automation.source.image_layers import digest_of
-from components import image_names
 from components.manifests.registry_proxy import CACHE, IMAGE, ProxyRules, base_path
+from components.naming import image_names
 from service.registry_proxy import image_manifests
 from service.registry_proxy.errors import BlobUnknown, Denied, ManifestUnknown
 from service.registry_proxy.image_manifests import DIGEST

@@ -21,7 +21,7 @@ from automation.events.types import TYPE_PREFIX
 from automation.provenance.chain import digest_hex
 from automation.provenance.signatures import PAYLOAD_TYPE
 from automation.provenance.store import ProvenanceQueries
-from components import stages
+from components.naming import stages
 from service.auth.tenant_scope import select_tenant
 from service.dependencies import ServiceDependencies
 from service.http.cloudevents import Received, parse_received, reply_body

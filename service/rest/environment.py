@@ -35,7 +35,7 @@ from automation.status.backlogs import Backlogs, DeliveryReport
 from automation.status.health_monitor import HealthMonitor
 from automation.status.live_status import LiveStatus
 from automation.updates.event_queues import EventQueues
-from components import stages
+from components.naming import stages
 from kn_common.system import System
 from service import VERSION
 from service.dependencies import ServiceDependencies

@@ -24,7 +24,7 @@ from automation.plans.planner import Planner
 from automation.policies.secret_rotation import SecretRotation, restart_event
 from automation.secrets.secret_changes import SecretChange, SecretChangeStore, Status
 from automation.stages.manager import StageManager
-from components import stages
+from components.naming import stages
 from service.auth.tenant_scope import select_tenant
 from service.dependencies import ServiceDependencies
 from service.http.cloudevents import read_stored, reply_body

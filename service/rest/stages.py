@@ -7,7 +7,7 @@ from automation.errors import InvalidEvent
 from automation.events.field_readers import format_value
 from automation.events.function_ids import TENANT_ID
 from automation.stages.manager import StageManager
-from components import stages
+from components.naming import stages
 from service.auth.tenant_scope import select_tenant
 from service.http.errors import NotFound
 from service.http.responses import JSONResponse

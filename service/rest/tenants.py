@@ -18,7 +18,7 @@ from automation.stages.manager import StageManager
 from automation.status.tenant_usage import TenantUsage
 from automation.tenants import remains
 from automation.tenants.manager import TenantManager
-from components import stages
+from components.naming import stages
 from components.settings.tenant_quotas import Limits, Quota, parse_limits
 from components.settings.tenant_tables import check_fields
 from service.auth.event_signatures import Signatures

@@ -12,7 +12,7 @@ from automation.events.field_readers import format_value
 from automation.events.function_ids import NAME, SCOPE
 from automation.outbox.audit_log import AuditEntry, AuditLog
 from automation.secrets.stored_tokens import StoredToken, StoredTokens, find_descendants
-from components import stages
+from components.naming import stages
 from components.settings.token_rules import NAME_ALLOWED, RIGHTS, digest_of, is_name
 from service.auth.tenant_scope import select_tenant
 from service.auth.token_creators import UNNAMED, Creators

@@ -14,7 +14,8 @@ from automation.source.code import Code, Member
 from automation.source.ignored_files import select_source_files
 from automation.source.languages import object_name
 from automation.source.limits import SourceLimits
-from components import naming, stages
+from components import naming
+from components.naming import stages
 from tests.automation.fakes import Fake
 from tests.support.retention_rules import require_rule
 

@@ -22,12 +22,12 @@ from pathlib import Path
 import urllib3
 
 from automation.adapters.registry_client import ImageName
-from components.event_paths import BUILD_RESULTS_PATH
 from components.manifests import kaniko
 from components.manifests.build_monitor import MONITOR
 from components.manifests.containers import plain_values
 from components.manifests.rbac import SERVICE_ACCOUNT
 from components.manifests.service import TOKENS_SECRET
+from components.naming.event_paths import BUILD_RESULTS_PATH
 from kn_common.ports import reserve_port
 from monitor import credential
 from monitor.events import build_message

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import yaml
 
-from components.operator_releases import INSTALLABLE
+from components.constants.operator_releases import INSTALLABLE
 from tests.cluster.server import Manifest, plural_of
 
 RBAC = "rbac.authorization.k8s.io/v1"

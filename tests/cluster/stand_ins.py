@@ -11,10 +11,10 @@ import threading
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from components.knative_versions import PINNED_VERSION
+from components.constants.knative_versions import PINNED_VERSION
+from components.constants.operator_releases import OPERATORS, find_operator
 from components.manifests.knative import AUTOSCALED_UNUSED_WORKLOADS
 from components.manifests.network_policies import IMAGE_BUILD
-from components.operator_releases import OPERATORS, find_operator
 from kn_common.architecture import OWN_ARCHITECTURE
 from kn_common.kubernetes_client.rest import AlreadyExists, ApiError, Client, NotFound
 from kn_common.monitor_variables import ARCHITECTURE_ANNOTATION, DIGEST_ANNOTATION

@@ -18,7 +18,7 @@ from automation.events.model import EventMeta, FunctionDeploy, FunctionId, Servi
 from automation.periodic.task_leases import Position
 from automation.settings import AutomationSettings
 from components import naming
-from components.engines import AUTOMATION_API, EMBEDDED
+from components.constants.engines import AUTOMATION_API, EMBEDDED
 from components.settings.drift import DriftSettings
 from tests.automation.memory_stores import MemoryStore
 from tests.cluster.automations import create_automation

@@ -25,8 +25,8 @@ import pytest
 import yaml
 from pulumi.runtime.proto import provider_pb2
 
-from components.operator_releases import NEW_RABBITMQ_IMAGE
-from components.service_sources import read_sources
+from components.constants.operator_releases import NEW_RABBITMQ_IMAGE
+from components.sources.service_sources import read_sources
 from engine.aws import AwsProviders
 from tests.cluster.release_mirror import make_deployment, make_late_webhook, make_object
 from tests.cluster.server import collection_of, path_of

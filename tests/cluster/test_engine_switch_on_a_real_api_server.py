@@ -20,7 +20,7 @@ from automation.functions.inputs import RolloutObserved
 from automation.functions.program import function_program
 from automation.settings import AutomationSettings
 from components import naming
-from components.engines import AUTOMATION_API, EMBEDDED
+from components.constants.engines import AUTOMATION_API, EMBEDDED
 from components.manifests.iam import ROLE_ANNOTATION
 from components.manifests.metadata import Manifest
 from components.settings.functions import FunctionSettings

@@ -13,9 +13,9 @@ from components.access import Access, AccessArgs
 from components.admission import Admission, AdmissionArgs
 from components.broker import Broker, BrokerArgs
 from components.function import FunctionArgs, FunctionComponent
-from components.kubernetes_objects import kubernetes_object
 from components.network import Network, NetworkArgs
 from components.quotas import Quotas, QuotasArgs
+from components.resources.kubernetes_objects import kubernetes_object
 from components.settings import EVENT_TYPES
 from components.settings.environment_defaults import CAPACITIES
 from engine import Engine, FileBackend, Options, StackRef

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from components.constants.operator_releases import INSTALLABLE
 from components.manifests.operator_objects import CRD
-from components.operator_releases import INSTALLABLE
 from doctor.command import main as doctor_main
 from engine.cli import main as engine_main
 from kn_common.kubernetes_client.retries import Retries

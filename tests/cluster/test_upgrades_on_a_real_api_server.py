@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from components.immutable_fields import IMMUTABLE, kind_of
 from components.platform import Platform
+from components.resources.immutable_fields import IMMUTABLE, kind_of
 from components.settings import PlatformSettings
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProviders

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pulumi
 import pytest
 
-from components.cluster_checks import create_check_hook
+from components.checks.cluster_checks import create_check_hook
 
 
 def test_check_runs_while_registrations_occupy_the_default_executor(monkeypatch):

@@ -10,7 +10,7 @@ import pulumi_kubernetes
 import pytest
 from pulumi.output import UNKNOWN
 
-from components import component_args
+from components.composition import component_args
 from components.function import FunctionArgs, FunctionComponent
 from components.platform import Platform
 from components.roles import Roles, RolesArgs

@@ -2,7 +2,7 @@
 
 import pytest
 
-from components.operator_releases import NEW_RABBITMQ_IMAGE
+from components.constants.operator_releases import NEW_RABBITMQ_IMAGE
 from components.settings import SettingsError, token_rules
 from tests.components.examples import UNWATCHED
 from tests.components.pulumi_mocks import environment, is_secret, parse

@@ -18,8 +18,8 @@ from automation.source.language_versions import (
     end_of_life_warnings,
     missing_release_warnings,
 )
-from components.operator_releases import NEW_RABBITMQ_IMAGE, OPERATORS
-from components.webhook_retries import wait_for_webhooks
+from components.constants.operator_releases import NEW_RABBITMQ_IMAGE, OPERATORS
+from components.resources.webhook_retries import wait_for_webhooks
 from tests.components.eks_account import CLUSTER, REGION
 from tests.components.examples import UNWATCHED
 from tests.components.pulumi_mocks import ROOT, environment, parse

@@ -7,9 +7,9 @@ from pulumi_kubernetes.apps.v1 import Deployment
 from pulumi_kubernetes.core.v1 import ConfigMap, Secret, ServiceAccount
 from pulumi_kubernetes.rbac.v1 import Role
 
-from components.declarations import type_token
 from components.function import FunctionComponent
-from components.kubernetes_objects import kubernetes_object, version
+from components.resources.declarations import type_token
+from components.resources.kubernetes_objects import kubernetes_object, version
 from tests.components.examples import FUNCTION
 from tests.components.pulumi_mocks import declare
 

@@ -5,8 +5,8 @@ import json
 
 import pytest
 
-from components.operator_files import OperatorFileError, ReleaseFiles, write_bundle
-from components.operator_releases import INSTALLABLE
+from components.constants.operator_releases import INSTALLABLE
+from components.sources.operator_files import OperatorFileError, ReleaseFiles, write_bundle
 from tests.cluster.release_mirror import write_mirror
 from tests.support.tinyserver import Response, TinyServer
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from components import component_args
+from components.composition import component_args
 from components.manifests import kaniko, scan, service_image
 from components.manifests.build_args import BuildIsolation
 from components.settings import SettingsError

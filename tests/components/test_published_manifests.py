@@ -4,9 +4,14 @@ import collections
 
 import pytest
 
-from components.knative_versions import PINNED_VERSION, load_releases, parse_minor
+from components.constants.knative_versions import PINNED_VERSION, load_releases, parse_minor
+from components.constants.operator_releases import (
+    EVENTING_RABBITMQ,
+    INSTALLABLE,
+    KNATIVE_OPERATOR,
+    NEW_RABBITMQ_IMAGE,
+)
 from components.manifests.operator_objects import identify
-from components.operator_releases import EVENTING_RABBITMQ, INSTALLABLE, KNATIVE_OPERATOR, NEW_RABBITMQ_IMAGE
 from tests.cluster.release_mirror import list_release_objects
 from tests.components.pulumi_mocks import environment
 from tests.infrastructure.layout import Layout

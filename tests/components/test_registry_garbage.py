@@ -4,7 +4,7 @@ import psutil
 import pytest
 
 from automation.errors import DependencyUnavailable
-from components import component_args
+from components.composition import component_args
 from components.manifests import stores
 from components.settings import PlatformSettings
 from tests.components.manifest_assertions import variables

@@ -11,11 +11,12 @@ import bcrypt
 import pulumi
 import pytest
 
-from components import component_args, service_sources
+from components.composition import component_args
 from components.manifests import iam, service_image, stores
 from components.manifests.image_mirror import mirrored
-from components.retained_objects import retained_options
+from components.resources.retained_objects import retained_options
 from components.settings import PlatformSettings, SettingsError
+from components.sources import service_sources
 from components.stores import _render_htpasswd, merge_docker_configs
 from tests.components.pulumi_mocks import ROOT, declare, parse
 

@@ -5,9 +5,9 @@ from operator import attrgetter
 import pytest
 
 from automation.events.configuration import RolloutPolicy
+from components.constants.version import VERSION
 from components.manifests.metadata import platform_labels
 from components.manifests.service import VERSION_LABEL
-from components.version import VERSION
 from service.config.settings import read
 from tests.components.examples import ECR
 from tests.components.manifest_assertions import RESTRICTED, at, labels, secret_at, that, variables

@@ -9,12 +9,12 @@ import pulumi
 import pytest
 
 from components.broker import Broker, BrokerArgs
-from components.kubernetes_objects import BaseComponent
+from components.checks.recorded_state import RecordedResource, read_descendants
+from components.composition.update_checks import list_update_problems
+from components.constants.version import PREVIOUS_VERSION, VERSION
 from components.manifests.service import NAME, VERSION_LABEL
-from components.recorded_state import RecordedResource, read_descendants
+from components.resources.kubernetes_objects import BaseComponent
 from components.settings import EVENT_TYPES
-from components.update_checks import list_update_problems
-from components.version import PREVIOUS_VERSION, VERSION
 from engine import Engine, FileBackend, StackRef
 from engine.cli.deploy_commands import Deployment
 from engine.cli.main import main as run_engine

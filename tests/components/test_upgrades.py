@@ -18,11 +18,11 @@ from pulumi.output import UNKNOWN
 from components.access import Access, AccessArgs
 from components.broker import Broker, BrokerArgs
 from components.build import BuildComponent
-from components.immutable_fields import IMMUTABLE, changes, kind_of
 from components.manifests import kaniko
 from components.manifests.rabbitmq_cluster import SIZES
 from components.manifests.rabbitmq_topology import CREDENTIALS
 from components.platform import Platform
+from components.resources.immutable_fields import IMMUTABLE, changes, kind_of
 from components.service import Service, ServiceArgs
 from components.settings.environment_defaults import CAPACITIES
 from engine import Engine, FileBackend, StackRef, UpdateFailed

@@ -12,7 +12,7 @@ import pytest
 
 from automation.adapters.automation_api import cli
 from automation.adapters.automation_api.worker_pool import Workers
-from components.engines import AUTOMATION_API, EMBEDDED
+from components.constants.engines import AUTOMATION_API, EMBEDDED
 from engine import StackRef
 from engine.protocol import StackEngine
 from tests.contract.engines import PASSPHRASE, make_engine

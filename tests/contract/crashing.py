@@ -9,7 +9,7 @@ from pathlib import Path
 
 import psutil
 
-from components.engines import EMBEDDED
+from components.constants.engines import EMBEDDED
 from engine import StackRef
 from tests.contract.engines import make_engine
 from tests.contract.fake_cloud import FakeCloud

@@ -8,7 +8,7 @@ import pytest
 
 from automation.adapters.automation_api import AutomationApiEngine
 from automation.adapters.automation_api.worker_pool import Workers
-from components.engines import EMBEDDED
+from components.constants.engines import EMBEDDED
 from engine import Engine, StackRef, UpdateFailed, open_backend
 from engine.protocol import StackEngine
 from tests.contract.fake_cloud import FakeCloud

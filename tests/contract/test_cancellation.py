@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from components.engines import AUTOMATION_API
+from components.constants.engines import AUTOMATION_API
 from engine.cancellation import Cancellation
 from engine.errors import UpdateCanceled
 from engine.options import Options

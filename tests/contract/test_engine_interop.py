@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pulumi
 import pytest
 
-from components.engines import AUTOMATION_API, EMBEDDED, ENGINES
+from components.constants.engines import AUTOMATION_API, EMBEDDED, ENGINES
 from engine import StackRef
 from engine.protocol import StackEngine
 from tests.contract import programs

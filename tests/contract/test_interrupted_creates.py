@@ -11,7 +11,7 @@ from unittest.mock import patch
 import pulumi
 import pytest
 
-from components.kubernetes_objects import kubernetes_object
+from components.resources.kubernetes_objects import kubernetes_object
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProvider, KubernetesProviders
 from engine.kubernetes.objects.creation_id import ANNOTATION

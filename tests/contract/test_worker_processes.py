@@ -9,7 +9,7 @@ import pulumi
 import pytest
 
 from automation.adapters.automation_api import AutomationApiEngine, version_checks
-from components.engines import AUTOMATION_API
+from components.constants.engines import AUTOMATION_API
 from engine import EngineError, StackMoved, StackRef
 from engine.errors import UpdateCanceled
 from engine.options import Options

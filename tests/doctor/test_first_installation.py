@@ -1,8 +1,8 @@
 """Tests the doctor's checks of a cluster before a stack's first update."""
 
+from components.constants.operator_releases import INSTALLABLE
 from components.manifests.knative import KnativeArgs, eventing, serving
 from components.manifests.operator_objects import adapt
-from components.operator_releases import INSTALLABLE
 from doctor import capacity
 from doctor.command import _CHECKS
 from doctor.other_environments import check_collisions

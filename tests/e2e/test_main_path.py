@@ -14,7 +14,7 @@ import pytest
 from automation.adapters.kubernetes.builds import KubernetesBuilds
 from automation.builds.unreported import overdue_result
 from automation.settings import AutomationSettings
-from components.event_paths import CUSTOM_EVENTS_PATH, EVENT_PATHS, START_EVENTS_PATH
+from components.naming.event_paths import CUSTOM_EVENTS_PATH, EVENT_PATHS, START_EVENTS_PATH
 from local.client import JOBS, SERVICES, selector
 from local.deploy import NOTIFI_TYPE_PREFIX, TENANT
 from local.emulator.addresses import CONTEXT_BUCKET, NAMESPACE, SOURCE_BUCKET, provide_broker_key

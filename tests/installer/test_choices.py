@@ -2,7 +2,7 @@
 
 import json
 
-from components.operator_releases import NEW_RABBITMQ_IMAGE
+from components.constants.operator_releases import NEW_RABBITMQ_IMAGE
 from components.settings import PlatformSettings
 from installer.choices import choose_configuration
 from tests.automation.tables import cases

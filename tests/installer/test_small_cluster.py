@@ -2,7 +2,7 @@
 
 import pytest
 
-from components.operator_releases import INSTALLABLE
+from components.constants.operator_releases import INSTALLABLE
 from components.settings.aws import EKS_DEFAULTS
 from doctor.capacity import ZERO, check_capacity, pending_requests, pod_requests
 from doctor.finding import State

@@ -10,9 +10,9 @@ from importlib.metadata import PathDistribution, version
 import pytest
 import yaml
 
-from components import service_sources
-from components.operator_releases import NEW_RABBITMQ_IMAGE
+from components.constants.operator_releases import NEW_RABBITMQ_IMAGE
 from components.settings import KEYS
+from components.sources import service_sources
 from kn_lambda import platform_code
 from kn_lambda.scaffolding import environment_project
 from tests.components.pulumi_mocks import parse

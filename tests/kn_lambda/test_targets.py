@@ -5,7 +5,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from components import stages
+from components.naming import stages
 from kn_lambda.api import targets
 from kn_lambda.errors import Exit
 from kn_lambda.similar_names import find_similar, resembles_production

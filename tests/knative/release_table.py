@@ -1,4 +1,4 @@
-"""Generates components/knative_releases.json from the manifests in the Knative Operator's Go module.
+"""Generates knative_releases.json in components/constants from the Knative Operator's Go module.
 
 After you change the operator's release, update OPERATOR and run `python -m tests.knative.release_table`.
 """
@@ -7,7 +7,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-from components.knative_versions import RELEASES_FILE
+from components.constants.knative_versions import RELEASES_FILE
 from components.manifests.knative import INGRESSES
 from engine.kubernetes.yaml.manifests import decode
 from tests.knative.programs import OPERATOR

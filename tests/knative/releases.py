@@ -7,8 +7,8 @@ but the Knative Operator's contains one of its two release files.
 import os
 from pathlib import Path
 
-from components.knative_versions import PINNED_VERSION, load_releases
-from components.operator_releases import INSTALLABLE
+from components.constants.knative_versions import PINNED_VERSION, load_releases
+from components.constants.operator_releases import INSTALLABLE
 from tests.cluster.release_mirror import make_definition
 from tests.knative import manifests
 from tests.knative.installer import Installer

@@ -7,12 +7,12 @@ that the stack derives from `imageMirror`. The node does not verify a digest tha
 import re
 from pathlib import Path
 
-from components.knative_versions import PINNED_VERSION, load_releases
+from components.constants.knative_versions import PINNED_VERSION, load_releases
+from components.constants.operator_releases import EVENTING_RABBITMQ, INSTALLABLE, NEW_RABBITMQ_IMAGE
 from components.manifests import stores
 from components.manifests.image_mirror import mirrored
 from components.manifests.knative import AUTOSCALED_UNUSED_WORKLOADS
 from components.manifests.operator_objects import list_images
-from components.operator_releases import EVENTING_RABBITMQ, INSTALLABLE, NEW_RABBITMQ_IMAGE
 from components.settings.builds import EXECUTOR_IMAGE
 from tests.infrastructure import images
 from tests.infrastructure.commands import report, run

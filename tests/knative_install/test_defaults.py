@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from components.knative_versions import PINNED_VERSION, load_releases
+from components.constants.knative_versions import PINNED_VERSION, load_releases
 from components.settings.delivery import EVENT_TYPES
 from tests.knative.releases import EVENTING_RABBITMQ_FOLDER
 from tests.knative_install.conftest import DURABLE_SDK

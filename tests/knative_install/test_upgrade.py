@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from components.version import PREVIOUS_VERSION, VERSION
+from components.constants.version import PREVIOUS_VERSION, VERSION
 from tests.infrastructure.layout import Layout
 from tests.knative_install.conftest import DURABLE_SDK
 from tests.knative_install.test_defaults import NAMESPACE, NEEDS_TRIGGERS, SECONDS, WORKFLOW, list_items

@@ -8,7 +8,7 @@ from collections import Counter
 from typing import NamedTuple
 
 from automation.errors import PlanOutdated, PlatformError
-from components import stages
+from components.naming import stages
 from tests.lifecycle import applications, properties
 from tests.lifecycle.commands import ENVIRONMENT_COMMANDS, Command
 from tests.lifecycle.events import FUNCTIONS

@@ -5,7 +5,8 @@ from collections import defaultdict
 
 from automation.events import model as events
 from automation.events.parser import parse
-from components import naming, stages
+from components import naming
+from components.naming import stages
 from tests.lifecycle.model import CANARY_STEPS, TIMED_STEPS
 
 WAIT_SECONDS = 3000

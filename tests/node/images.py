@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from components.declarations import sdk_version
+from components.resources.declarations import sdk_version
 from tests.infrastructure.layout import CACHE
 from tests.node import golang
 

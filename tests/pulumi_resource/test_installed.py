@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from components.version import VERSION
+from components.constants.version import VERSION
 from engine.cli.main import main as run_engine
 from tests.kn_lambda.cli_helpers import ROOT, write_files
 from tests.kn_lambda.installation import UV, build_wheel

@@ -3,9 +3,9 @@
 import psutil
 import pytest
 
-from components.event_paths import ACCEPTED_HEADER
 from components.manifests.consumer import COMPUTE, PREFETCH
 from components.manifests.rabbitmq_topology import backlog_queue
+from components.naming.event_paths import ACCEPTED_HEADER
 from tests.rabbitmq.conftest import ARGS
 from tests.rabbitmq.senders import (
     BURST,

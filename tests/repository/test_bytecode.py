@@ -19,7 +19,7 @@ from pathlib import Path
 import pytest
 
 from automation.builds import wrappers
-from components import service_sources
+from components.sources import service_sources
 from tests.automation.source.projects import context
 from tests.emulator.builder.conftest import make_wheel
 from tests.emulator.builder.functions import GREETING

@@ -17,7 +17,7 @@ PACKAGES = ("automation", "components", "kn_common", "kn_lambda", "local", "moni
 SKIPPED = (
     "local/emulator/",  # It replaces Kubernetes and Kaniko, and may not import the components.
     "runtimes/starters/",  # These are users' programs, which cannot import the platform.
-    "components/update_checks.py",  # It reads the Deployment that the previous release has recorded.
+    "components/composition/update_checks.py",  # It reads the previous release's Deployment.
     "kn_lambda/variables.py",  # Its strings are parts of misspelled names.
 )
 

@@ -11,7 +11,7 @@ from automation.errors import DependencyUnavailable
 from automation.invocations.subscribers import Subscription
 from automation.outbox.audit_log import AuditLog
 from automation.outbox.sinks import CircuitBreaker, GuardedSink
-from components.event_paths import ACCEPTED_HEADER
+from components.naming.event_paths import ACCEPTED_HEADER
 from tests.automation.outbox_harness import NEVER_OPEN, RecordingSink, validated_data
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text

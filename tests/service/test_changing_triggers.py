@@ -10,8 +10,8 @@ from automation.functions.backlog import Backlog
 from automation.invocations.function_triggers import TRIGGER_CACHE_SECONDS, FunctionTriggers
 from automation.invocations.trigger_changes import MAX_PROBE_SECONDS, TriggerChanges
 from automation.invocations.trigger_lifecycle import MAX_DRAIN_SECONDS, TriggerLifecycle
-from components.event_paths import CUSTOM_EVENTS_PATH
 from components.manifests.function import START_EVENT
+from components.naming.event_paths import CUSTOM_EVENTS_PATH
 from kn_common.system import REAL
 from tests.automation.factories import FUNCTION
 from tests.automation.fakes import Broker

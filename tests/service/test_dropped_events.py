@@ -4,8 +4,8 @@ import pytest
 
 from automation.events.model import FunctionId
 from automation.invocations.subscribers import Subscription
-from components.event_paths import CUSTOM_EVENTS_PATH
 from components.manifests.function import START_EVENT
+from components.naming.event_paths import CUSTOM_EVENTS_PATH
 from tests.automation.tables import cases
 from tests.service.clients import Client
 from tests.service.messages import binary, structured

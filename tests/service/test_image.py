@@ -8,7 +8,7 @@ from importlib.metadata import packages_distributions
 
 import pytest
 
-from components.engines import EMBEDDED, ENGINES
+from components.constants.engines import EMBEDDED, ENGINES
 from tests.service.server_process import REQUIRED_VARIABLES, ROOT
 
 IMAGE_FOLDERS = set(re.findall(r"(?m)^COPY (\w+) /app/\1$", (ROOT / "Dockerfile").read_text()))

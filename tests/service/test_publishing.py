@@ -10,7 +10,7 @@ from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.invocations.responses import FunctionResponse
-from components.event_paths import EVENT_PATHS
+from components.naming.event_paths import EVENT_PATHS
 from components.settings.tenants import TenantSettings
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text

@@ -11,7 +11,7 @@ from automation.functions.waiting_outcomes import WaitingOutcomes
 from automation.invocations.subscribers import Subscription
 from automation.outbox.sinks import EventNotAccepted, EventRejected
 from automation.quotas.tenant_records import State, TenantRecord
-from components.event_paths import CALLBACK_RECEIVER_HEADER, CUSTOM_EVENTS_PATH
+from components.naming.event_paths import CALLBACK_RECEIVER_HEADER, CUSTOM_EVENTS_PATH
 from components.settings.functions import FunctionSettings
 from tests.automation.fakes import Broker
 from tests.automation.tables import cases

@@ -12,7 +12,7 @@ import pytest
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES
 from automation.invocations.subscribers import Subscription
-from components.event_paths import EVENT_PATHS
+from components.naming.event_paths import EVENT_PATHS
 from service import route_policy
 from service.auth.sessions import COOKIE
 from service.routes.routing import Endpoint, MissingRoutePolicy, build_routes

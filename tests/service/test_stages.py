@@ -16,7 +16,8 @@ from automation.functions.status import deployment_outcome
 from automation.invocations.subscribers import Subscribers, Subscription
 from automation.stages.manager import RETENTION
 from automation.updates import event_processor
-from components import naming, stages
+from components import naming
+from components.naming import stages
 from components.settings.functions import FunctionSettings
 from components.settings.tenants import TenantSettings
 from tests.automation.tables import cases

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from automation.events.model import FunctionId
-from components.event_paths import EVENT_PATHS
+from components.naming.event_paths import EVENT_PATHS
 from components.settings.token_rules import RIGHTS
 from service.route_policy import (
     BROKER_ONLY,

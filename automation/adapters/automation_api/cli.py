@@ -21,7 +21,7 @@ from pulumi.automation import CommandResult, InvalidVersionError, OnOutput, Pulu
 from pulumi.automation.errors import create_command_error
 from semver import VersionInfo
 
-from components.declarations import sdk_version
+from components.resources.declarations import sdk_version
 from engine.cancellation import Cancellation
 
 INTERRUPT_INTERVAL_SECONDS: Final = 0.5

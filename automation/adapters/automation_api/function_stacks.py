@@ -18,7 +18,7 @@ from automation.function_stacks.stacks import StoredStacks, describe_rejection, 
 from automation.functions.plan_model import Step
 from automation.functions.program import retain_applied_outputs
 from automation.ports import Snapshot, StackMoved
-from components.declarations import Program
+from components.resources.declarations import Program
 from engine import ConcurrentUpdateError, StackNotFound, StackRef, UpdateFailed, UpdateResult
 from engine import StackMoved as EngineStackMoved
 from engine.options import Options

@@ -4,9 +4,9 @@ import pulumi
 
 from automation.function_stacks.checkpoint import OBJECT_VERSIONS
 from components.build import BuildArgs, BuildComponent
-from components.declarations import Component, Program
 from components.function import FunctionArgs, FunctionComponent
-from components.kubernetes_objects import DeclaredComponent, declare, metadata_of, version
+from components.resources.declarations import Component, Program
+from components.resources.kubernetes_objects import DeclaredComponent, declare, metadata_of, version
 
 
 def run_program(program: Program) -> None:

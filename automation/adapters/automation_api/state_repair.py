@@ -23,7 +23,7 @@ from automation.function_stacks.checkpoint import (
 from automation.function_stacks.objects import ObjectClient, ObjectGone, is_written_by, uid_of
 from automation.function_stacks.stacks import require_updatable
 from automation.function_stacks.steps import JOB, name_of, plan_steps
-from components.declarations import Program
+from components.resources.declarations import Program
 from kn_common.state_storage.stack_files import Storage
 from kn_common.state_storage.stack_names import StackRef
 

@@ -26,7 +26,7 @@ from automation.outbox.sinks import (
     Sinks,
 )
 from automation.settings import AutomationSettings
-from components.event_paths import FAN_OUT_PATH
+from components.naming.event_paths import FAN_OUT_PATH
 
 BROKER_TIMEOUT_SECONDS: Final = 10.0
 """Timeout of one request to the Broker."""

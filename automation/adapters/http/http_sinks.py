@@ -21,7 +21,7 @@ from automation.outbox.sinks import (
     EventNotAccepted,
     EventRejected,
 )
-from components.event_paths import ACCEPTED_HEADER
+from components.naming.event_paths import ACCEPTED_HEADER
 from components.settings.event_signature_keys import signature_key
 from components.settings.fields import BadLine
 from kn_common.retry_after import parse_retry_after

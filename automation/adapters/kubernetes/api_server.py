@@ -3,7 +3,7 @@
 from urllib.parse import urlsplit
 
 from automation.adapters.kubernetes.client import NamespaceClient, translate_errors
-from components.api_server import is_eks
+from components.checks.api_server import is_eks
 
 
 class KubernetesApiServer(NamespaceClient):

@@ -9,8 +9,8 @@ from automation.events.model import Priority, StageRevision, Upgrade
 from automation.events.string_formats import Syntax, matching
 from automation.source import protocols
 from automation.source.languages import LANGUAGES
-from components import stages
 from components.manifests.function import COMMAND_PREFIX
+from components.naming import stages
 
 _CODE_TYPES: Final = ("s3", "minio", "inline")
 SOURCE_TYPES: Final = (*_CODE_TYPES, "image", "stage", "revision")

@@ -2,7 +2,8 @@
 
 from collections.abc import Callable
 
-from components import component_args, naming
+from components import naming
+from components.composition import component_args
 from components.registry import Registry
 from components.roles import Roles, RolesArgs
 from components.settings import PlatformSettings

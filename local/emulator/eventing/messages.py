@@ -21,7 +21,7 @@ from cloudevents.core.v1.event import CloudEvent
 from automation.events.field_readers import header_attributes
 from automation.events.http_binding import BATCH, PREFIX, STRUCTURED, is_json, is_structured, media_type
 from automation.events.json_members import read_items, read_members
-from components.event_paths import MISSED_HEADER
+from components.naming.event_paths import MISSED_HEADER
 from local.emulator.objects import Json
 
 TTL = "knativebrokerttl"

@@ -24,8 +24,8 @@ from automation.adapters.automation_api.worker_requests import deserialize, seri
 from automation.errors import DependencyUnavailable
 from automation.functions.program import PLACEMENT, TENANT_ISOLATION
 from automation.ports import StackMoved
-from components.declarations import Program, sdk_version
-from components.engines import AUTOMATION_API, EMBEDDED
+from components.constants.engines import AUTOMATION_API, EMBEDDED
+from components.resources.declarations import Program, sdk_version
 from engine import Engine, FileBackend, StackRef, errors
 from engine.cancellation import Cancellation
 from engine.values.signatures import SECRET, SIGNATURE

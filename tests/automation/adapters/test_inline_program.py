@@ -8,9 +8,9 @@ import pulumi
 
 from automation.adapters.automation_api.inline_program import run_program
 from components.build import BuildComponent
-from components.declarations import Program
 from components.function import FunctionComponent
-from components.function_stack import build_component, function_component
+from components.resources.declarations import Program
+from components.resources.function_stack import build_component, function_component
 from tests.components.examples import BUILD, FUNCTION
 from tests.components.pulumi_mocks import ROOT, declare
 
@@ -18,8 +18,8 @@ FAST_PATH = """
 import json, sys, tempfile
 import service.__main__
 from automation.adapters import engine_factory
-from components.declarations import Program
-from components.function_stack import function_component
+from components.resources.declarations import Program
+from components.resources.function_stack import function_component
 from components.manifests.function import FunctionArgs
 from tests.automation.environments import settings
 
@@ -55,4 +55,6 @@ def test_built_in_engine_imports_no_resource_classes():
     result = subprocess.run([sys.executable, "-c", FAST_PATH], cwd=ROOT, capture_output=True, text=True)
 
     assert result.returncode == 0, result.stderr
-    assert not {"pulumi_kubernetes", "components.kubernetes_objects"} & set(json.loads(result.stdout))
+    assert not {"pulumi_kubernetes", "components.resources.kubernetes_objects"} & set(
+        json.loads(result.stdout)
+    )

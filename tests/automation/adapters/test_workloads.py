@@ -6,7 +6,7 @@ import pytest
 
 from automation.adapters.kubernetes.workloads import KubernetesWorkloads
 from automation.errors import DependencyUnavailable
-from components.engines import EMBEDDED
+from components.constants.engines import EMBEDDED
 from components.manifests import rbac
 from tests.automation.environments import settings
 from tests.support.tinyserver import Response, TinyServer, status

@@ -10,11 +10,12 @@ from automation.events.configuration import SecretVariable
 from automation.events.model import FunctionId
 from automation.functions import tenant_images
 from automation.functions.admission import admit
-from components import image_names, naming
+from components import naming
 from components.manifests import kaniko
 from components.manifests.build_args import BuildIsolation
 from components.manifests.build_monitor import CREDENTIAL, MONITOR
 from components.manifests.scan import ScanArgs
+from components.naming import image_names
 from components.settings import PlatformSettings, SettingsError
 from components.settings.builds import BuildSettings
 from components.settings.functions import FunctionSettings

@@ -17,7 +17,7 @@ from automation.events.http_event import parse_http_event
 from automation.events.model import FunctionId
 from automation.events.outcome_events import SUCCESS
 from automation.functions.waiting_outcomes import RETENTION_SECONDS, OutcomeRoom
-from components.event_paths import ACCEPTED_HEADER, CALLBACK_RECEIVER_HEADER
+from components.naming.event_paths import ACCEPTED_HEADER, CALLBACK_RECEIVER_HEADER
 from tests.automation.consumer.test_consumer import BUILD, EVENT, ROUTES, START, create_replica, message
 from tests.automation.tables import cases
 

@@ -13,8 +13,8 @@ from automation.events.model import FunctionId
 from automation.events.outcome_events import ERROR, SUCCESS, TIMEOUT
 from automation.invocations.chains import extend_chain
 from automation.invocations.subscribers import Subscribers, Subscription
-from components.event_paths import FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from components.manifests.function import START_EVENT
+from components.naming.event_paths import FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from tests.automation.factories import NOW
 from tests.automation.tables import cases
 

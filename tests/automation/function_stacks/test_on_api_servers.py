@@ -16,7 +16,7 @@ from automation.functions.program import function_program
 from automation.functions.spec import Spec
 from automation.functions.state import BuildStatus
 from automation.ports import ResourceGone
-from components.kubernetes_objects import declare
+from components.resources.kubernetes_objects import declare
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProviders
 from kn_common.kubernetes_client.rest import AlreadyExists, Client, Unreachable

@@ -19,7 +19,7 @@ from automation.function_stacks.records import retry_on_conflict
 from automation.function_stacks.stacks import FunctionStacks
 from automation.function_stacks.steps import differences
 from automation.ports import StackMoved
-from components.declarations import Component, Program, kubernetes_resource
+from components.resources.declarations import Component, Program, kubernetes_resource
 from kn_common.kubernetes_client.rest import Unreachable
 from kn_common.state_storage.folder import FileBackend
 from kn_common.state_storage.stack_files import Storage, StorageOptions

@@ -18,8 +18,8 @@ from automation.functions.drift import drifted_resources
 from automation.functions.inputs import DriftHeal, DriftObserved, RolloutObserved, ServiceLost
 from automation.repair import renewals
 from automation.repair.renewals import Replica
-from components.declarations import Program
 from components.manifests.function import NUMBER
+from components.resources.declarations import Program
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
 from components.settings.tenants import TenantSettings

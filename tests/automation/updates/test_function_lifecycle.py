@@ -8,7 +8,7 @@ from automation.events.configuration import Configuration, Durable
 from automation.events.model import BuildComplete, Notice
 from automation.functions.inputs import DriftHeal
 from automation.ports import NULL_REGISTRY
-from components.declarations import Program
+from components.resources.declarations import Program
 from components.settings.builds import BuildSettings
 from components.settings.tenants import TenantSettings
 from kn_common.state_storage import locks

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from components import component_args
+from components.composition import component_args
 from components.manifests import function_connections
 from components.manifests.function_connections import Connection, NoPods, service_backends
 from components.manifests.mesh import MESHES

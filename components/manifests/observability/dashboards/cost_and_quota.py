@@ -5,6 +5,7 @@ Cost is the pods' resource requests multiplied by adjustable prices.
 
 from collections.abc import Iterator
 
+from components.constants.prices import CORE_HOUR, GIB_HOUR, HOURS_IN_A_MONTH
 from components.manifests.observability.alerts.functions import CALLS
 from components.manifests.observability.dashboards.panels import Dashboard, Panel, Row, graph, stat
 from components.manifests.observability.dashboards.pod_panels import NOW
@@ -17,7 +18,6 @@ from components.manifests.observability.promql import (
     Scope,
     rate,
 )
-from components.prices import CORE_HOUR, GIB_HOUR, HOURS_IN_A_MONTH
 
 PRICES = {
     "core_hour": ("US$ per core-hour", str(CORE_HOUR)),

@@ -12,10 +12,10 @@ from typing import Final
 
 import pulumi
 
-from components.knative_versions import PINNED_VERSION, load_releases
+from components.constants.knative_versions import PINNED_VERSION, load_releases
+from components.constants.operator_releases import GITHUB, INSTALLABLE, Operator
 from components.manifests.metadata import Manifest
 from components.manifests.operator_objects import list_images
-from components.operator_releases import GITHUB, INSTALLABLE, Operator
 from kn_common.atomic_files import write_atomically
 from kn_common.textfiles.yaml import loader
 

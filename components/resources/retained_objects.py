@@ -2,7 +2,7 @@
 
 import pulumi
 
-from components.cluster_location import locate_cluster
+from components.checks.cluster_location import locate_cluster
 
 
 def retained_options(name: str, parent: pulumi.Resource) -> pulumi.ResourceOptions:

@@ -7,7 +7,7 @@ from typing import Final
 import pulumi
 
 from components import naming
-from components.cluster_checks import is_inspection
+from components.checks.cluster_checks import is_inspection
 from components.settings import PlatformSettings, SettingsError
 from components.settings.aws import AwsSettings
 from components.settings.registry import OCI

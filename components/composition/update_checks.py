@@ -6,12 +6,13 @@ The program cannot read the length of a queue, so every recorded queue counts as
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from components import component_args, naming
-from components.delivery_modes import AMQP, TRIGGERS
+from components import naming
+from components.checks.recorded_state import RecordedResource
+from components.composition import component_args
+from components.constants.delivery_modes import AMQP, TRIGGERS
+from components.constants.version import PREVIOUS_VERSION, VERSION
 from components.manifests import consumer, service
-from components.recorded_state import RecordedResource
 from components.settings import PlatformSettings
-from components.version import PREVIOUS_VERSION, VERSION
 
 _UPGRADE_GUIDE: Final = "docs/operations/upgrade.md"
 _SWITCH_GUIDE: Final = "docs/operations/event-delivery.md#switch-the-delivery-mode"
@@ -27,7 +28,7 @@ def list_update_problems(settings: PlatformSettings, recorded: _Recorded) -> lis
     if problems := [*_check_release(recorded)]:
         return problems
     # RabbitMQ is empty before its queues are created, and `local` has none.
-    if not (_select(recorded, "Queue") or (settings.capacity and _select(recorded, "Broker"))):
+    if not (_select(recorded, "Queue") or (not settings.is_local and _select(recorded, "Broker"))):
         return []
     return [*_check_location(settings, recorded)] or [
         *_check_rabbitmq(settings, recorded),

@@ -11,7 +11,7 @@ import pulumi
 from pulumi.runtime.mocks import MockMonitor
 from pulumi.runtime.settings import get_monitor
 
-from components.cluster_location import locate_cluster
+from components.checks.cluster_location import locate_cluster
 
 if TYPE_CHECKING:
     from kn_common.kubernetes_client.rest import Client

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
-_ROOT: Final = Path(__file__).resolve().parents[1]
+_ROOT: Final = Path(__file__).resolve().parents[2]
 """The checkout, or the same layout inside the installed package."""
 FILES: Final = ("Dockerfile", "requirements/service.txt")
 FOLDERS: Final = ("automation", "components", "engine", "kn_common", "monitor", "runtimes", "service")

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 
 import pulumi
 
-from components.kubernetes_objects import kubernetes_object
 from components.manifests import amqp_program as manifests
 from components.manifests.amqp_program import AmqpProgramArgs
+from components.resources.kubernetes_objects import kubernetes_object
 
 __all__ = ["AmqpProgramArgs", "declare"]
 

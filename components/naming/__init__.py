@@ -17,7 +17,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from components import stages
+from components.naming import stages
 
 ENVIRONMENTS: Final = ("local", "dev", "stg", "prd")
 

@@ -5,15 +5,15 @@ from typing import Any
 
 import pulumi
 
-from components.declarations import (
+from components.manifests.canonical_form import canonicalize
+from components.manifests.metadata import Manifest
+from components.resources.declarations import (
     Component,
     Program,
     kubernetes_resource,  # noqa: F401 - programs of others import it here
 )
-from components.immutable_fields import immutability
-from components.manifests.canonical_form import canonicalize
-from components.manifests.metadata import Manifest
-from components.sdk_resources import create_resource
+from components.resources.immutable_fields import immutability
+from components.resources.sdk_resources import create_resource
 
 
 def kubernetes_object(name: str, manifest: Manifest, opts: pulumi.ResourceOptions) -> pulumi.CustomResource:

@@ -5,8 +5,8 @@ import importlib.metadata
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from components.immutable_fields import IMMUTABLE, kind_of
 from components.manifests.metadata import Manifest
+from components.resources.immutable_fields import IMMUTABLE, kind_of
 from kn_common.declarations import Component, Resource
 
 __all__ = ["Component", "Program", "Resource", "kubernetes_resource", "sdk_version", "type_token"]
@@ -14,7 +14,7 @@ __all__ = ["Component", "Program", "Resource", "kubernetes_resource", "sdk_versi
 
 @dataclass(frozen=True, kw_only=True)
 class Program:
-    """A stack. `components.kubernetes_objects.declare` is the equivalent Pulumi program."""
+    """A stack. `components.resources.kubernetes_objects.declare` is the equivalent Pulumi program."""
 
     components: tuple[Component, ...] = ()
     outputs: Mapping[str, str] = field(default_factory=dict)

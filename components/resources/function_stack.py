@@ -2,13 +2,13 @@
 
 from typing import Final
 
-from components.declarations import Component, kubernetes_resource
 from components.manifests import function as manifests
 from components.manifests import kaniko
 from components.manifests.build_args import BuildArgs
 from components.manifests.function import FunctionArgs
 from components.manifests.inputs import derive
 from components.manifests.schedule import schedule_objects
+from components.resources.declarations import Component, kubernetes_resource
 
 _SPEC_EXCEPT_SUSPEND: Final = tuple(
     f"spec.{key}"

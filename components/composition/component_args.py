@@ -350,7 +350,7 @@ def stores_rejected_events(args: PlatformSettings) -> bool:
 
     The consumer and the local platform create dead letters from these events themselves.
     """
-    return args.capacity is not None and args.delivery.has_broker and not args.delivery.dead_letter_uri
+    return not args.is_local and args.delivery.has_broker and not args.delivery.dead_letter_uri
 
 
 def triggers(args: PlatformSettings) -> int:
@@ -376,8 +376,8 @@ def broker(args: PlatformSettings, namespace: pulumi.Output[str]) -> BrokerArgs:
         rabbitmq_cluster=args.rabbitmq.cluster,
         rabbitmq_namespace=args.rabbitmq.namespace,
         event_types=event_types(args),
-        shares_triggers=args.capacity is not None,
-        foreign_events_uri=custom_events_url(args.namespace) if args.capacity else "",
+        shares_triggers=not args.is_local,
+        foreign_events_uri="" if args.is_local else custom_events_url(args.namespace),
         separates_responses=bool(args.delivery.outcome_callback_uri),
         incoming_queue=incoming_queue if stores_rejected_events(args) else "",
         keeps_refused=stores_rejected_events(args),

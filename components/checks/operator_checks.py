@@ -6,10 +6,10 @@ Each function returns the reason to reject the step, or "" to allow it.
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
-from components.knative_versions import parse_minor
+from components.constants.knative_versions import parse_minor
+from components.constants.operator_releases import KNATIVE_OPERATOR, Operator
 from components.manifests.metadata import Manifest
 from components.manifests.operator_objects import OPERATOR, OWNER, read_annotation
-from components.operator_releases import KNATIVE_OPERATOR, Operator
 
 if TYPE_CHECKING:
     from kn_common.kubernetes_client.rest import Client

@@ -1,0 +1,1 @@
+"""What `Platform` does before it creates its parts: it checks the update, and derives their arguments."""

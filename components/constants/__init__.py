@@ -1,0 +1,1 @@
+"""Pinned releases, and the values on which the stack and the platform's programs agree."""
