@@ -24,7 +24,7 @@ from automation.builds.logs import (
 )
 from automation.errors import PlatformError
 from automation.events.model import BuildComplete, BuildFailed, Event, FunctionId
-from automation.functions.state import Build, FunctionState
+from automation.functions.state import Build, BuildStatus, FunctionState
 from automation.ports import LiveLogs
 from automation.source import image_layers
 from kn_common.system import REAL, System
@@ -76,6 +76,8 @@ class BuildRecorder:
         if ended_build and not _is_same_build(ended_build, new.build):
             completed = replace(ended_build, completed_at=self._clock())
             yield _aborted_entry(old.function, completed, deleted=new.build is None)
+        if new.build and new.build.status is BuildStatus.SUPERSEDED and not ended_build:
+            return  # It had failed before, and only its entry still has the reason.
         entry = entries.latest_entry(new)
         if entry and (old.build != new.build or not self._is_archived(entry)):
             yield _with_measurements(entry, event)

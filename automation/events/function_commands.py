@@ -87,6 +87,7 @@ def promote(context: ParseContext) -> FunctionPromote:
         meta=context.meta,
         function=context.required_function,
         percent=context.fields.integer("percent", minimum=1, maximum=100) or 100,
+        revision=context.fields.integer("revision", minimum=1, maximum=2**31 - 1),
         replay_test=context.fields.text("trial", syntax=_REPLAY_TEST_ID) or "",
         reason=context.fields.free_text("reason", limit=MAX_REASON_CHARACTERS),
     )
@@ -170,8 +171,6 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
         manifest_overrides=fields.data if source.value("use_function_yaml") not in (None, False) else None,
         manifest_sections=_parse_manifest_sections(source),
     )
-    if layers and event.manifest_overrides:
-        fields.add_problem("layers", "cannot be combined with spec.source.useFunctionYaml; remove one")
     if event.promoted_from and event.force:
         path = "spec.build.noCache" if no_cache else "spec.build.force"
         fields.add_problem(path, "a promotion builds nothing; remove this setting")

@@ -514,6 +514,8 @@ class FunctionPromote:
     meta: EventMeta
     function: FunctionId
     percent: int = 100
+    revision: int | None = None
+    """The revision that the sender means. The event is rejected if another deployment has followed it."""
     replay_test: str = ""
     """ID of a replay test whose deployment is promoted regardless of its result, or empty."""
     reason: str = ""

@@ -185,7 +185,8 @@ def rollback(transition: Transition) -> Decision:
         return transition.commit(next_state, _with_access_warning(reply, state, next_state))
     restored = replace(target, restored=original, reason=transition.reason)
     state = rollouts.start_rollout(transition, next_state, restored)
-    return transition.commit(state, _with_access_warning(replies.rolled_back(state), transition.state, state))
+    reply = replies.rolled_back(state, target.number if event.revision == str(target.number) else original)
+    return transition.commit(state, _with_access_warning(reply, transition.state, state))
 
 
 def _with_access_warning(reply: Reply, before: FunctionState, after: FunctionState) -> Reply:

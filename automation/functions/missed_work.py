@@ -117,5 +117,9 @@ def schedule_conditions(name: str, missed: Mapping[str, datetime.datetime]) -> I
             cause=f"it was due at {due_at:%Y-%m-%d %H:%M} UTC",
             note="Its event is sent late, unless it was skipped on purpose. This ends when it fires again.",
             since=due_at.isoformat(),
-            remedies=(Remedy(label="Check for drift", command=f"diff {name} --drift"),),
+            remedies=(
+                Remedy(
+                    label="Check for drift", command=f"diff {name} --drift", page=f"functions/{name}#more"
+                ),
+            ),
         )

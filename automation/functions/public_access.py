@@ -61,8 +61,8 @@ def require_guards(decided: FunctionState, settings: AutomationSettings) -> None
         "signatureFrom": configuration.public.signature_from,
     }
     problems += [
-        f"spec.http.{key}: the function has no variable {name}; store it with `kn-lambda secret set "
-        f"{decided.function} {name}`, then deploy with `--secret {name}`"
+        f"spec.http.{key}: the function has no variable {name}; store it as a secret, and use it "
+        f"(CLI: `kn-lambda secret set {decided.function} {name}`, then deploy with `--secret {name}`)"
         for key, name in auth_variables.items()
         if name and name not in configuration.variables
     ]

@@ -1,10 +1,23 @@
 """The remedies that status conditions suggest, derived from a function's description."""
 
+from collections.abc import Sequence
+
 from automation.api_types.builds import LatestBuildJson
 from automation.api_types.functions import FunctionJson, RevisionJson
+from automation.errors import InvalidEvent
 from automation.functions import texts
 from automation.functions.conditions import Remedy
 from automation.functions.failure_kinds import MISSING_SECRET, FailureKind
+from components import naming
+
+
+class RolloutConflict(InvalidEvent):
+    """A change does not fit a function's rollout. `remedies` are the ways forward."""
+
+    def __init__(self, message: str, function: str, remedies: Sequence[Remedy], *, public: str) -> None:
+        super().__init__(message, public=public)
+        self.function = function
+        self.remedies = remedies
 
 
 def secret_remedies(
@@ -25,16 +38,21 @@ def secret_remedies(
         if key
         else dict.fromkeys(variable["key"] for variable in variables if variable["secret"] == secret)
     )
-    commands = {key: texts.secret_set_command(function_name(description), secret, key) for key in keys}
+    name = function_name(description)
+    commands = {key: texts.secret_set_command(name, secret, key) for key in keys}
+    is_shared = naming.is_shared_secret(secret)
+    page = f"tenants/{description['third_party_id']}/secrets" if is_shared else f"functions/{name}/settings"
     return tuple(
-        Remedy(label=f"Set secret {key}", command=command) for key, command in commands.items() if command
+        Remedy(label=f"Set secret {key}", command=command, page=page)
+        for key, command in commands.items()
+        if command
     )
 
 
 def suggest_version(description: FunctionJson) -> str:
     """Return how to choose a version if the platform's choice may be why the code fails, or else ""."""
     runtime = description.get("unproven_runtime")
-    advice = "If the code needs another version, set spec.runtime.version or deploy with --runtime."
+    advice = "If the code needs another version, set spec.runtime.version (CLI: --runtime)."
     return f"The platform chose {runtime}. {advice}" if runtime else ""
 
 
@@ -49,7 +67,7 @@ def promotions(description: FunctionJson) -> list[Remedy]:
             label=f"Send {amount or f'{percent}% of'} traffic to revision {description['revision']}",
             command=f"promote {function_name(description)}{flag if len(options_by_percent) > 1 else ''}",
             event="command.function.promote",
-            data={"percent": percent},
+            data={"percent": percent, "revision": description["revision"]},
         )
         for percent, (amount, flag) in options_by_percent.items()
     ]
@@ -71,6 +89,12 @@ def build_log_remedy(build: LatestBuildJson) -> Remedy:
     """Return the remedy that shows a build's log."""
     build_id = build["build_id"]
     return Remedy(label="View the build log", command=f"build logs {build_id}", page=f"builds/{build_id}")
+
+
+def log_remedy(description: FunctionJson) -> Remedy:
+    """Return the remedy that shows the function's log."""
+    name = function_name(description)
+    return Remedy(label="View logs", command=f"logs {name}", page=f"functions/{name}/logs")
 
 
 def edit_code_remedy(description: FunctionJson) -> Remedy:

@@ -98,8 +98,8 @@ def replay_test_unsupported_reason(function: FunctionId, *deployments: Build | D
     for deployment in deployments:
         if deployment.spec.configuration.durable:
             return (
-                "replay tests do not support durable functions; use `kn-lambda runs check "
-                f"{function}` to replay their runs"
+                "replay tests do not support durable functions (CLI: `kn-lambda runs check "
+                f"{function}` replays their runs)"
             )
         if serves_http(deployment):
             return "replay tests do not support web functions"

@@ -206,12 +206,12 @@ def _build_in_progress_reply(function: FunctionId, build: Build, status: str, me
 
 def already_runs(state: FunctionState) -> Reply:
     """Reply that the requested content is already deployed, whether healthy or not."""
-    remedy = "use --force to rebuild"
+    aside = " (CLI: use --force to rebuild)"
     if failure := state.rollout.failure if state.rollout else "":
         summary = "is already deployed with this content, but is not healthy"
-        reply = _deployment_reply(state, "skipped", f"{summary}: {failure}; fix the cause, or {remedy}")
-        return replace(reply, public=f"{state.function.label} {summary}; fix the cause, or {remedy}")
-    return _deployment_reply(state, "skipped", f"is already up to date; {remedy}")
+        reply = _deployment_reply(state, "skipped", f"{summary}: {failure}; fix the cause{aside}")
+        return replace(reply, public=f"{state.function.label} {summary}; fix the cause{aside}")
+    return _deployment_reply(state, "skipped", f"is already up to date{aside}")
 
 
 def service_created(state: FunctionState) -> Reply:
@@ -257,14 +257,16 @@ def cancelled_before(state: FunctionState, meta: EventMeta) -> Decision:
     return _skip(state, meta, f"{message}; nothing was changed")
 
 
-def rolled_back(state: FunctionState) -> Reply:
-    """Reply that an earlier deployment is being rolled out again."""
+def rolled_back(state: FunctionState, named: int = 0) -> Reply:
+    """Reply that an earlier deployment is being rolled out again. The sender may have named a copy of it."""
     assert state.deployment is not None
     number, restored = state.deployment.number, state.deployment.restored
-    action = f"rolled back to revision {restored}" if restored else "restored"
-    return _deployment_reply(
+    action = f"rolled back to revision {named or restored}" if restored else "restored"
+    reply = _deployment_reply(
         state, "rolled_back", f"is being {action} as revision {number}", restored=restored
     )
+    is_copy = named not in (0, restored)
+    return reply.with_notes([f"revision {named} is a copy of revision {restored}"] if is_copy else [])
 
 
 def already_deployed(state: FunctionState, original: int) -> Reply:

@@ -148,9 +148,11 @@ def default_target(state: FunctionState) -> Deployment | None:
 
 
 def default_target_number(state: FunctionState) -> int | None:
-    """Return a number that names the default target, preferably the one that it was first deployed under."""
+    """Return the default target's number: the one that shares traffic with a canary, or else its first."""
     if (target := default_target(state)) is None:
         return None
+    if state.has_canary and target is state.serving:
+        return target.number
     original = state.find_deployment(state.original_number(target))
     return original.number if original and original.spec == target.spec else target.number
 

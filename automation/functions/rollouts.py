@@ -27,8 +27,10 @@ from automation.functions.automatic_rollback import (
     watched_until,
 )
 from automation.functions.commands import ApplyStack
+from automation.functions.conditions import Remedy
 from automation.functions.failure_kinds import FailureKind
 from automation.functions.inputs import BlockedRoute, ReplayTestEnded, RolloutObserved
+from automation.functions.remedies import RolloutConflict
 from automation.functions.replies import Decision
 from automation.functions.state import (
     Deployment,
@@ -84,6 +86,8 @@ def start_rollout(
     is_like_stable = bool(unfinished and stable and "@" in deployment.image and deployment.runs_as(stable))
     at_once = at_once or is_stable_down or is_like_stable or not rollout.stable
     at_once = at_once or bool(deployment.restored) or access.restricts_access(deployment, stable)
+    if unfinished and unfinished.failure and not deployment.restored:
+        state = _keep_failure(state, unfinished)
     if unfinished and stable:
         state = revisions.abandon_for(state, stable)
     if deployment.restored:
@@ -91,6 +95,15 @@ def start_rollout(
     deployment = replace(deployment, restarts=0, is_withdrawn=False)
     state = append(transition, replace(state, rollout=rollout), deployment)
     return _begin(state, () if at_once else steps or policy.steps, is_stable_latest=unfinished is None)
+
+
+def _keep_failure(state: FunctionState, rollout: Rollout) -> FunctionState:
+    """Record why the newest deployment never started, because the next rollout replaces this one."""
+    newest = state.deployment
+    if newest is None or state.has_run(newest):
+        return state
+    failed = replace(newest, failure=rollout.failure, failure_kind=rollout.failure_kind)
+    return replace(state, deployment=failed)
 
 
 def append(transition: Transition, state: FunctionState, deployment: Deployment) -> FunctionState:
@@ -243,7 +256,7 @@ def list_canary_notes(after: FunctionState) -> list[str]:
     end = (
         f"and advances every {seconds} s"
         if seconds
-        else f"until you run `kn-lambda promote {after.function}`"
+        else f"until you promote it (CLI: `kn-lambda promote {after.function}`)"
     )
     return [f"the revision is a canary: it gets {rollout.canary_steps[0]}% of traffic {end}"]
 
@@ -499,6 +512,15 @@ def _apply_if_changed(before: FunctionState, after: FunctionState) -> Decision:
 def promote(transition: Transition) -> Decision:
     """Give the newest deployment the traffic percentage that the event requests."""
     event, state = transition.event(FunctionPromote), transition.state
+    if event.revision and state.deployment and not state.is_newest(state.find_deployment(event.revision)):
+        summary = f"cannot promote revision {event.revision} of {state.function}"
+        view = Remedy(label="View the function", page=f"functions/{state.function}")
+        raise RolloutConflict(
+            f"{summary}: its newest revision is {state.deployment.number}; review that one first",
+            str(state.function),
+            (view,),
+            public=f"{summary}: it is not the newest one",
+        )
     if event.replay_test and state.deployment:
         return _promote_candidate(transition, event)
     if state.deployment is None or state.rollout is None or state.rollout.has_arrived:

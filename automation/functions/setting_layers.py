@@ -189,6 +189,6 @@ def _override_note(name: str, spec: Spec, function: FunctionId) -> str:
     path = _path(name, spec)
     key = name.removeprefix(ENV_PREFIX) if name.startswith(ENV_PREFIX) else f"spec.{path}"
     return (
-        f"{path} was set outside {FILE} and overrides the value in the file; to apply that value: "
-        f"kn-lambda deploy FOLDER --name {function} {_FLAGS.get(name, f'--unset {key}')}"
+        f"{path} was set outside {FILE} and overrides the value in the file (CLI: to apply that value, "
+        f"run `kn-lambda deploy FOLDER --name {function} {_FLAGS.get(name, f'--unset {key}')}`)"
     )

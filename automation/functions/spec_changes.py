@@ -16,7 +16,9 @@ from automation.events.function_spec import sizes
 from automation.events.function_spec.aliases import to_documented_name
 from automation.events.model import BuildStart, FunctionDeploy, FunctionEvent
 from automation.functions import setting_layers
+from automation.functions.description import describe
 from automation.functions.inputs import EventInput, PreparedBuild, Promotion
+from automation.functions.remedies import RolloutConflict, promotions, rollback_remedy
 from automation.functions.spec import Spec
 from automation.functions.state import Build, Deployment, FunctionState
 from automation.source import protocols
@@ -63,10 +65,14 @@ def reject_during_rollout(state: FunctionState) -> InvalidEvent:
     assert newest is not None
     assert stable is not None
     summary = f"{function} is rolling out a revision, and this change does not say which code it is for"
-    first = f"promote it with `kn-lambda promote {function} --all`" if state.has_canary else "wait for it"
-    return InvalidEvent(
+    first = f"promote it (CLI: `kn-lambda promote {function} --all`)" if state.has_canary else "wait for it"
+    description = describe(state)
+    rollback = rollback_remedy(description, stable.number, f"Roll back to revision {stable.number}")
+    return RolloutConflict(
         f"{summary}; revision {newest.number} is replacing revision {stable.number}, so {first}, or "
-        f"roll back with `kn-lambda rollback {function} {stable.number}`; then repeat the change",
+        f"roll back (CLI: `kn-lambda rollback {function} {stable.number}`); then repeat the change",
+        str(function),
+        (promotions(description)[-1], rollback) if state.has_canary else (rollback,),
         public=f"{summary}; promote it or roll back first",
     )
 

@@ -766,7 +766,7 @@ class FunctionState:
     def aborted_deployment(self) -> Deployment | None:
         """The deployment that failed and was rolled back, or None if another one has followed."""
         last = self.previous[-1] if self.previous else None
-        return last if last and last.failure else None
+        return last if last and last.failure and self.deployment and self.deployment.restored else None
 
     def original_number(self, deployment: Deployment) -> int:
         """Return the number that a deployment had before any rollback to it, and before any restart."""

@@ -30,6 +30,7 @@ from automation.functions.remedies import (
     build_log_remedy,
     edit_code_remedy,
     function_name,
+    log_remedy,
     promotions,
     revision_entry,
     rollback_remedies,
@@ -199,8 +200,8 @@ def _state(phase: str, conditions: Sequence[Condition]) -> str:
 def _address_condition(name: str, problem: AddressProblemJson) -> Condition:
     """Return the condition for an unready public address. It is not a revision's fault."""
     waits_for_certificate = problem["waits_for_certificate"]
-    watch = Remedy(label="Watch the function", command=f"describe {name} --watch")
-    check = Remedy(label="Check the environment", command="env doctor")
+    watch = Remedy(label="Watch the function", command=f"describe {name} --watch", page=f"functions/{name}")
+    check = Remedy(label="Check the environment", command="env doctor", page="platform")
     return Condition(
         reason=Reason.CERTIFICATE_PENDING if waits_for_certificate else Reason.ADDRESS_NOT_READY,
         level=Level.FAILED if problem["overdue"] else Level.WAITS,
@@ -261,6 +262,9 @@ def deployment_outcome(
         if aborted := status.first(Reason.GIVEN_UP):
             return aborted
     elif awaited != newest and revision < (description["revision"] or 0):
+        if (entry := revision_entry(description, revision)) and entry["failure"]:
+            title = f"Revision {revision} failed, and was replaced"
+            return Condition(reason=Reason.GIVEN_UP, title=title, cause=entry["failure"], revision=revision)
         cause = f"revision {newest} of {name} replaced revision {revision}"
         return _superseded_condition(_deployed_by(description, newest), cause, f"history {name}")
     if description["revision"] is None:
@@ -482,13 +486,12 @@ def _crash_conditions(description: FunctionJson, last_exit: "ProcessExit | None"
             and entry["knative_revision"] == last_exit.revision
             and texts.traffic_percent(description, entry)
         ):
-            log = Remedy(label="View logs", command=f"logs {function_name(description)}")
             yield Condition(
                 reason=Reason.CRASHING,
                 title="The function keeps crashing",
                 cause=last_exit.why.partition(": ")[0],  # The rest is from its log, and may have event data.
                 note="Until an invocation completes, it restarts about once a minute.",
-                remedies=(log, edit_code_remedy(description)),
+                remedies=(log_remedy(description), edit_code_remedy(description)),
             )
             return
 
@@ -510,7 +513,6 @@ def _revision_failure(
     """Return the condition for a revision that did not start."""
     revision, locations = revision_entry(description, number), _ERROR_LOCATION.findall(failure)
     was_started = kind not in _NOT_STARTED
-    log = Remedy(label="View logs", command=f"logs {function_name(description)}")
     set_secrets = secret_remedies(description, number, failure, kind)
     return Condition(
         reason=reason,
@@ -524,7 +526,8 @@ def _revision_failure(
         place={"revision": number, "file": locations[0][0], "line": int(locations[0][1])}
         if locations
         else None,
-        remedies=set_secrets or (*([log] if was_started else []), edit_code_remedy(description)),
+        remedies=set_secrets
+        or (*([log_remedy(description)] if was_started else []), edit_code_remedy(description)),
     )
 
 

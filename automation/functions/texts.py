@@ -178,24 +178,24 @@ _ACTIONS_BY_KIND: Final = {
 """The action that each kind of event requests, except for deployments."""
 
 
-def describe_intent(event_type: str, plan: PlanJson | None, name: str = "") -> str:
+def describe_intent(event_type: str, plan: PlanJson | None, name: str = "", revision: int = 0) -> str:
     """Describe the action that an event requests, with the function's name if it is given.
 
-    `plan` is None if it is not known.
+    `plan` is None if it is not known. `revision` is the one that a rollback names, which may be a copy.
     """
-    action = _requested_action(short_event_type(event_type), plan or {})
+    action = _requested_action(short_event_type(event_type), plan or {}, revision)
     preposition = {"delete": "", "send": "for "}.get(action.split()[0], "of ")
     return f"{action} {preposition}{name}" if name else action
 
 
-def _requested_action(event_kind: str, plan: PlanJson) -> str:
+def _requested_action(event_kind: str, plan: PlanJson, revision: int) -> str:
     after = plan.get("revision_after")
     is_new_revision = after and after != plan.get("revision_before")
     # A promotion deploys the change that waits in a replay test.
     if event_kind in _ACTIONS_BY_KIND and not (is_new_revision and event_kind == "command.function.promote"):
         return _ACTIONS_BY_KIND[event_kind]
     if (reply := plan.get("reply")) and (restored := reply.get("restored")):
-        return f"roll back to revision {restored}"
+        return f"roll back to revision {revision or restored}"
     if is_new_revision:
         return f"deploy revision {after}"
     if after and event_kind == "command.function.rollback":

@@ -49,5 +49,5 @@ def trigger_problem(
     reason = ready.get("message") or ready.get("status") or "no controller has reconciled it"
     has_queue = is_bound and ready.get("reason") != "BrokerDoesNotExist"
     is_cut_off = since + CUT_OFF_AFTER < now
-    remedy = "; run kn-lambda env doctor to find the cause" if is_cut_off else ""
+    remedy = " (CLI: `kn-lambda env doctor` finds the cause)" if is_cut_off else ""
     return DeliveryProblem(f"the Trigger {name} is not ready: {reason}{remedy}", is_cut_off, has_queue)

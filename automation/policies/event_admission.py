@@ -70,7 +70,7 @@ def admit_to_stage(event: FunctionEvent, deps: Dependencies) -> Iterator[tuple[F
     if isinstance(event, BuildRequest | FunctionRollback) and deps.tenants.is_suspended(event.function):
         notes.append(
             "the function is paused, so it gets no traffic and its rollout does not advance; "
-            f"run `kn-lambda resume {event.function}`"
+            f"resume it (CLI: `kn-lambda resume {event.function}`)"
         )
     if not (event.function.stage and isinstance(event, BuildRequest | FunctionRollback)):
         yield event, notes
@@ -148,7 +148,7 @@ def _require_ownership(event: FunctionDeploy, state: FunctionState) -> None:
     """Reject a deployment that replaces another application's function without a confirmation."""
     claim = event.application
     if claim and state.application not in ("", claim.id, claim.replaces):
-        remedy = "rename your function, or replace it with --yes (in an event: application.replaces)"
+        remedy = "rename your function, or replace it with application.replaces (CLI: --yes)"
         raise InvalidEvent(
             f"{state.function} belongs to the application {state.application}, not {claim.id}; {remedy}",
             public=f"{state.function} belongs to another application; {remedy}",
@@ -165,7 +165,9 @@ def _require_startable(state: FunctionState, target: Deployment, deps: Dependenc
         with contextlib.suppress(PlatformError):
             if variable.key not in read_secret(variable.secret):
                 command = texts.secret_set_command(str(state.function), variable.secret, variable.key)
-                remedy = f"store it with `kn-lambda {command}`" if command else f"add it to {variable.secret}"
+                remedy = (
+                    f"store it (CLI: `kn-lambda {command}`)" if command else f"add it to {variable.secret}"
+                )
                 problems.append(f"the secret {variable.key} no longer exists; {remedy}")
     with contextlib.suppress(PlatformError):
         is_missing = is_image_missing(target.image, deps.images)
@@ -217,7 +219,7 @@ def _check_limited_token(event: FunctionEvent, deps: Dependencies) -> None:
     if isinstance(event, BuildRequest | FunctionRollback) and not has_ttl:
         raise EventNotAllowed(
             f"this token is limited to temporary stages, and would create {event.function.stage} as a "
-            "permanent stage; deploy with a time to live, such as --ttl 3d"
+            "permanent stage; deploy with a time to live (CLI: --ttl 3d)"
         )
 
 
@@ -230,14 +232,14 @@ def _require_open_stage(
         if expiry and expiry.at <= now:
             raise InvalidEvent(
                 f"the temporary stage {name} ended at {expiry.at.isoformat()}; to create it again, "
-                "deploy with a time to live, such as --ttl 3d"
+                "deploy with a time to live (CLI: --ttl 3d)"
             )
     elif expiry is None or expiry.at <= now:
         stage = _read_stage(tenant_id, deps)
         if stage.functions and stage.expires_at is None:
             raise InvalidEvent(
                 f"stage {name} is permanent, and a time to live would delete its functions; deploy "
-                "without --ttl, or choose another stage"
+                "without one (CLI: omit --ttl), or choose another stage"
             )
         if stage.functions and stage.has_expired(now):
             raise StackBusy(f"stage {name} has expired and is being deleted; retry in a minute")

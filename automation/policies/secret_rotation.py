@@ -209,7 +209,7 @@ class SecretRotation:
             if reference in revisions.list_secrets(in_use):
                 raise InvalidEvent(
                     f"cannot delete {key}: durable runs of {name} wait on an earlier revision that needs it; "
-                    f"let them finish, cancel them, or move them with `kn-lambda runs move {name}`"
+                    f"let them finish, or cancel them (CLI: or move them with `kn-lambda runs move {name}`)"
                 )
 
     async def _with_gates(self, change: SecretChange) -> SecretChange:

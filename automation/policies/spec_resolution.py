@@ -99,8 +99,8 @@ def _check_missing_manifest(
     if promoted:
         raise promotion.rejection(
             event,
-            f"its code has no function.yaml, so these settings would be lost: {lost}; send them in spec, or "
-            "promote the folder with the CLI's --from-stage",
+            f"its code has no function.yaml, so these settings would be lost: {lost}; send them in spec "
+            "(CLI: promote the folder with --from-stage)",
         )
     # If no setting has come from a file, the sender only removes its own.
     if before.from_file != (setting_layers.FILE,):

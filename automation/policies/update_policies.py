@@ -91,7 +91,7 @@ class _Policies:
         source = self._deps.state(event.function.in_stage(event.promoted_from.stage))
         selected = promotion.select_revision(event, source, self._deps.settings.scans)
         if is_image_missing(selected.deployment.image, self._deps.images):
-            raise promotion.rejection(event, "its image no longer exists; rebuild it there with --force")
+            raise promotion.rejection(event, "its image no longer exists; rebuild it there (CLI: --force)")
         return selected
 
     def adopt_context(

@@ -58,7 +58,7 @@ class TenantQuotas:
     def find_origin(self, tenant: str, quota: Quota) -> str:
         """Return how an operator raises a limit, as the end of a sentence."""
         if quota in self.records.get(tenant).quotas:
-            return f"with `kn-lambda tenant set {tenant} --quota {quota}=LIMIT`"
+            return f"for this tenant (CLI: `kn-lambda tenant set {tenant} --quota {quota}=LIMIT`)"
         has_own_key = quota is Quota.PUBLIC_INSTANCES and quota not in self._settings.tenants.quotas_of(
             tenant
         )

@@ -60,7 +60,7 @@ def _list_remedies(
         yield _REMEDIES[quota]
     deletable = sum(amount for name, amount in others.items() if name not in ("", stage))
     if requested <= available + deletable:
-        yield "delete stages that you no longer need with `kn-lambda stage delete STAGE`"
+        yield "delete functions in stages that you no longer need (CLI: `kn-lambda stage delete STAGE`)"
     if quota is Quota.PUBLIC_INSTANCES and available <= 0:
         yield "remove `public`"
 

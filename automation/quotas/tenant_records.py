@@ -139,8 +139,8 @@ class TenantRecords:
         if self.read(tenant_id).is_gone:
             tenant = stages.owner_of(tenant_id)
             raise TenantDeleted(
-                f"tenant {tenant} was deleted; an operator can create it again with "
-                f"`kn-lambda tenant set {tenant}`"
+                f"tenant {tenant} was deleted; an operator can create it again "
+                f"(CLI: `kn-lambda tenant set {tenant}`)"
             )
 
     def require_current(self, tenant_id: str, meta: EventMeta) -> None:

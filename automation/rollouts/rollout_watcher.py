@@ -196,7 +196,7 @@ class RolloutObserver:
             return f"its schedule does not run yet: {reason}"
         # A third-party image without the wrapper could do anything at this path.
         if (path := _health_path(service)) and (reason := self._check_reachability(name, path)):
-            return f"it receives no requests: {reason}; run kn-lambda env doctor to check the gateway"
+            return f"it receives no requests: {reason}; check the gateway (CLI: `kn-lambda env doctor`)"
         return ""
 
 

@@ -9,7 +9,7 @@ from automation.api_types.runs import JobProgressJson, RunDetailsJson, RunJson, 
 from automation.events.schedule_events import schedule_of
 from automation.functions.texts import describe_blockage, invocation_kind, is_blocked
 
-RUN_AGAIN: Final = "to run it again anyway, add --again to `runs retry`, or again=true to the request"
+RUN_AGAIN: Final = "nothing was repeated (CLI: to run it again anyway, add --again) (API: send again=true)"
 ALREADY_RETRIED: Final = f"a retry of this run has started, and has no result yet; {RUN_AGAIN}"
 
 _TITLE_FIELDS: Final = ("order", "order_id", "orderId", "id")

@@ -16,7 +16,7 @@ STEMS: Final = ("wsgi", "asgi", "main", "app", "server", "index", "application",
 """Conventional names of application files."""
 WEB_HINT: Final = (
     "; for a web application, add a Procfile with the line `web: COMMAND`, a `start` script or "
-    "spec.runtime.command, or name it with `--handler module:object`"
+    "spec.runtime.command, or name it in spec.runtime.handler (CLI: `--handler module:object`)"
 )
 """The remedy for a web application that was not detected."""
 
@@ -38,7 +38,7 @@ def ambiguity_error(choices: Sequence[tuple[str, str]]) -> AmbiguousEntryPoint:
         f"has {len(choices)} possible entry points" if choices[1:] else "has no function named `handler`"
     )
     return AmbiguousEntryPoint(
-        f"the project {problem}; choose one with --handler, or under spec.runtime in function.yaml: {listed}"
+        f"the project {problem}; choose one under spec.runtime in function.yaml (CLI: --handler): {listed}"
     )
 
 

@@ -101,5 +101,5 @@ def _with_reason(current: DetectedHandler, running: str, detector: Detector) -> 
     is_server = current.application == OWN_SERVER
     served = "the server that its start command starts" if is_server else running.removeprefix(WEB)
     note = "" if is_server or current.language is GO else detector.unused_command_note()
-    reason = f"{served}, as in earlier revisions (to detect it again, use --handler auto){note}"
+    reason = f"{served}, as in earlier revisions (CLI: to detect it again, use --handler auto){note}"
     return replace(current, reason=reason)

@@ -154,8 +154,8 @@ def _find_only_server(packages: Packages) -> Program | None:
         choices = ", or ".join(f"`{server.entry.removesuffix('.go')}.{MAIN}`" for server in servers[:10])
         raise InvalidManifest(
             f"{len(servers)} Go programs {'start a server' if servers[0].serves else 'call lambda.Start'}; "
-            "to select one, set spec.runtime.handler or "
-            f"--handler to {choices}"
+            "to select one, set spec.runtime.handler "
+            f"(CLI: --handler) to {choices}"
         )
     return _select(servers[0], f"it is the only one that {_activity(servers[0])}") if servers else None
 

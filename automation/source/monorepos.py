@@ -82,8 +82,8 @@ def with_only_web_member(code: Code, language: str | None) -> Code:
     members = [folder for folder in members if not folder.startswith(tuple(f"{other}/" for other in members))]
     if len(members) > 1:
         raise InvalidEvent(
-            f"the directories {', '.join(members)} each contain a web application; deploy one of them, as "
-            f"in `kn-lambda deploy {members[0]}`"
+            f"the directories {', '.join(members)} each contain a web application; deploy one of them "
+            f"(CLI: `kn-lambda deploy {members[0]}`)"
         )
     return code.with_file(FOLDER_FILE, members[0].encode()) if members else code
 
@@ -158,8 +158,7 @@ def _check_workspace_root(code: Code) -> None:
     if names and "workspace" not in _uv_settings(code):
         raise InvalidManifest(
             f"pyproject.toml depends on the workspace package {names[0]}, but the workspace root was not "
-            "uploaded; run kn-lambda deploy in a Git repository, which uploads the required workspace "
-            "files"
+            "uploaded; add its files (CLI: run kn-lambda deploy in a Git repository, which uploads them)"
         )
 
 

@@ -125,8 +125,8 @@ def require_version(
         required = (f"{rule.file} requires {language.name} {rule.text}" for rule in constraints)
         raise InvalidEvent(
             f"{' and '.join(required)}; "
-            f"available versions: {', '.join(offered)}; change the file, or select a version with "
-            f"`--runtime {language.name}{preferred}`"
+            f"available versions: {', '.join(offered)}; change the file, or set spec.runtime.version "
+            f"(CLI: `--runtime {language.name}{preferred}`)"
         )
     return version
 

@@ -5,6 +5,7 @@ its source, it can reference only its tenant's Secrets, and the event's settings
 """
 
 import contextlib
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -55,12 +56,16 @@ def apply_manifest(event: FunctionDeploy, files: Code) -> tuple[FunctionDeploy, 
     try:
         if event.manifest_sections is not None:
             _require_listed_sections(spec, event.manifest_sections)
-        merged = parser.parse_deployment(event, {**data, "spec": apply_override(spec, data["spec"])})
+        completed = {**data, "spec": apply_override(spec, data["spec"])}
+        if event.layers:  # As with the CLI, what was set outside the file continues to override it.
+            completed["layers"] = {**data["layers"], "file": apply_override(spec, {})}
+        merged = parser.parse_deployment(event, completed)
         _check_secrets(event, merged)
     except InvalidEvent as error:
+        problems = dict.fromkeys(re.sub(r"^layers\.file\.", "spec.", text) for text in error.details)
         located = tuple(
             manifest.describe_problem(manifest.locate(text.partition(":")[0].removeprefix("spec.")), text)
-            for text in error.details
+            for text in problems
         )
         raise InvalidEvent(located[0], details=located) from error
     merged = replace(merged, manifest_settings=list_file_settings(event, merged))

@@ -52,9 +52,9 @@ def select_revision(event: FunctionDeploy, source: FunctionState, policy: ScanSe
     if not deployment.content_hash:
         raise rejection(event, "it runs a prebuilt image; deploy that image by its name instead")
     if "@" not in deployment.image:  # A later build in the source stage could move the tag.
-        raise rejection(event, "the digest of its image is unknown; rebuild it there with --force")
+        raise rejection(event, "the digest of its image is unknown; rebuild it there (CLI: --force)")
     if problem := _find_scan_problem(deployment, source, policy):
-        raise rejection(event, f"{problem}; rebuild it there with --force")
+        raise rejection(event, f"{problem}; rebuild it there (CLI: --force)")
     return Promotion(source=source, deployment=deployment)
 
 
@@ -81,7 +81,7 @@ def require_file_settings(event: FunctionDeploy, target: Spec, promotion: Promot
         raise rejection(
             event,
             f"function.yaml is missing or sets nothing, so these settings would be lost: {abbreviate(lost)}; "
-            "restore the file, or remove them with --unset",
+            "restore the file, or remove them (CLI: --unset)",
         )
 
 
@@ -118,7 +118,7 @@ def adopt_context(
     try:
         code = revision_code.read_code(store, settings, promotion.source.function, deployment.content_hash)
     except SourceNotFound as error:
-        raise rejection(event, "its code is no longer stored; rebuild it there with --force") from error
+        raise rejection(event, "its code is no longer stored; rebuild it there (CLI: --force)") from error
     ids = event.function.third_party_id, event.function.parser_id
     build = replace(
         submitted.build,

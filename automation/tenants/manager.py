@@ -70,8 +70,8 @@ class TenantManager:
                 raise TenantConflict(f"tenant {tenant} is being deleted; retry when its state is `deleted`")
             if record.is_gone and not may_create:
                 raise TenantConflict(
-                    f"tenant {tenant} was deleted, so it cannot be suspended or resumed; to create it again, "
-                    f"omit `suspended`, or run `kn-lambda tenant set {tenant}`"
+                    f"tenant {tenant} was deleted, so it cannot be suspended or resumed; create it again "
+                    f"first (API: omit `suspended`) (CLI: `kn-lambda tenant set {tenant}`)"
                 )
             if record.is_gone:
                 raise TenantConflict(

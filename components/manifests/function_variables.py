@@ -87,5 +87,5 @@ def default_aws_variables(region: str, *, has_role: bool = False) -> dict[str, s
 
 def reserved_name_message(name: str) -> str:
     """Return the error message for a reserved name."""
-    remedy = f"choose another name, or remove the variable (deploy with `--unset {name}`)"
+    remedy = f"choose another name, or remove the variable (CLI: deploy with `--unset {name}`)"
     return f"{name} is reserved by the platform; {remedy}"

@@ -27,6 +27,8 @@ def format_command(event: Mapping[str, Any]) -> str:
     command, field = _COMMANDS.get(short_event_type(event["type"]), ("", ""))
     reason = data.pop("reason", None) if command.startswith(("rollback", "promote", "delete")) else None
     value = data.pop(field, None)
+    if command == "promote":  # The command takes no revision.
+        data.pop("revision", None)
     replay_test = (
         ["--replay-test", str(data.pop("trial"))] if command == "promote" and "trial" in data else []
     )

@@ -23,6 +23,7 @@ from automation.source.language_versions import find_end_of_life
 from components import naming
 from components.naming import stages
 from service.console import diff_lines, event_flow, graphs, run_steps, times
+from service.console.advice import omit_asides
 from service.console.command_lines import format_command
 from service.console.forms import label_problem
 from service.console.json_layout import format_json, indent_json
@@ -121,6 +122,7 @@ _ENVIRONMENT: Final = Environment(
     lstrip_blocks=True,
 )
 _ENVIRONMENT.filters.update(
+    advice=omit_asides,
     when=times.past_time_element,
     age=times.past_time_element,
     ahead=times.future_time_element,

@@ -131,11 +131,12 @@ async def send_event(console: Console, request: Request, event: Mapping[str, Any
 
 def result_page(console: Console, request: Request, event: dict[str, Any], reply: dict[str, Any]) -> Response:
     """Redirect to the plan, build or function that shows the result, or else show the reply."""
-    if reply.get("status") == "parked":
-        return redirect_to(f"/console/plans/{reply['plan_id']}")
-    # The fragment tells the browser to discard its draft of this function's code.
+    # The fragment tells the browser to discard its draft of this function's code, or which event decides it.
     name = urllib.parse.quote(event.get("subject", ""))
     fragment = f"#deployed={name}" if _has_source(event) else ""
+    if reply.get("status") == "parked":
+        pending = fragment and f"{fragment}&pending={urllib.parse.quote(event['id'])}"
+        return redirect_to(f"/console/plans/{reply['plan_id']}{pending}")
     if reply.get("status") in ("started", "queued"):
         return redirect_to(f"/console/builds/{urllib.parse.quote(reply['build_id'])}{fragment}")
     if reply.get("status") in _SHOWN_ON_PAGE and name:

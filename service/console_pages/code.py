@@ -6,8 +6,9 @@ It converts a revision's archive to editable text files, and back.
 import asyncio
 import contextlib
 import hashlib
-import os.path
+import posixpath
 import tarfile
+import unicodedata
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import IO, Any, Final, Self
@@ -19,15 +20,20 @@ from automation.api_types.functions import FunctionJson
 from automation.errors import InvalidEvent, PlatformError, RevisionNotFound
 from automation.events.model import FunctionId
 from automation.events.types import TYPE_PREFIX
+from automation.functions.duplicates import SUPERSEDED
+from automation.functions.plan_ids import EXPIRED
 from automation.functions.remedies import revision_entry
 from automation.plans.line_diffs import LineDiffs
 from automation.source import build_context
 from automation.source.build_context import File
-from automation.source.code import CHUNK_BYTES
+from automation.source.code import CHUNK_BYTES, in_memory
+from automation.source.ignored_files import select_source_files
 from automation.source.limits import path_problems
 from automation.source.monorepos import FOLDER_FILE
+from automation.specs.manifest import MANIFESTS
 from components.manifests.function import WEB
 from kn_common import textfiles
+from kn_common.uploads.exclusions import find_excluded
 from service.console.scope import Scope
 from service.console_pages.change import event_from_form, plan_page
 from service.console_pages.responses import Console, redirect_to
@@ -136,6 +142,14 @@ def endpoints(console: Console) -> list[Endpoint]:
         with await open_code(function, source) as archive:
             return await asyncio.to_thread(ArchiveFiles.from_archive, archive)
 
+    async def load_running(description: FunctionJson, source: str, files: ArchiveFiles) -> Mapping[str, str]:
+        """Return the newest revision's editable files, if it has code. `files` are those of `source`."""
+        newest = str(description["revision"])
+        if source == newest:
+            return files.texts
+        has_code = _running_hash(description)
+        return (await load_files(FunctionId.from_json(description), newest)).texts if has_code else {}
+
     async def show(request: Request) -> Response:
         function = function_from_path(request)
         description = await require_function(function, console.live_status.describe)
@@ -150,9 +164,9 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def editor(
         request: Request, description: FunctionJson, source: str, edits: Mapping[str, str], **values: Any
     ) -> Response:
-        function, newest = function_from_path(request), str(description["revision"])
-        files, base = await load_files(function, source), _running_hash(description)
-        running = await load_files(function, newest) if base and source != newest else files
+        function = function_from_path(request)
+        files = await load_files(function, source)
+        running = await load_running(description, source, files) or files.texts
         texts = {**files.texts, **edits}
         handler = next((revision["handler"] for revision in description["revisions"]), "handler.handler")
         return console.page(
@@ -163,12 +177,36 @@ def endpoints(console: Console) -> list[Endpoint]:
             expires_at=await console.read_expiry(request.state.scope),
             source=source,
             unapplied=_find_unapplied(description),
-            base=base,
+            base=_identify_base(description, source),
+            undecided_events=list_undecided(description),
+            manifest=_find_manifest(texts),
             texts=sort_files(texts, handler),
             others=files.others,
-            diff=diff_files(running.texts, texts),
+            diff=diff_files(running, texts),
             **{"outdated": False, **values},
         )
+
+    async def build_update(
+        description: FunctionJson, source: str, edits: Mapping[str, str], form: Mapping[str, str]
+    ) -> dict[str, Any]:
+        """Store the edited code, and return the data of the event that deploys it. Raises PlatformError."""
+        function = FunctionId.from_json(description)
+        files = await load_files(function, source)
+        texts = dict.fromkeys(files.others, "") | {**files.texts, **edits}
+        changed = {path: text for path, text in edits.items() if files.texts.get(path) != text}
+        changed |= _parse_new_file(form, texts)
+        with await open_code(function, source) as archive:
+            packed_archive = await asyncio.to_thread(edit_archive, archive, changed)
+        stored = await store_archive(console, function, *packed_archive)
+        metadata = {"namespace": function.third_party_id, "name": function.parser_id}
+        data = {"metadata": metadata, "spec": {"source": stored, **_parse_canary(form.get("canary", ""))}}
+        if not (manifest := _find_manifest(texts | changed)):
+            return data
+        # An unchanged file stays as it is applied, because its sender may have limited or overridden it.
+        running = await load_running(description, source, files)
+        if (dict(files.texts) | changed).get(manifest) != running.get(manifest):
+            stored["useFunctionYaml"] = True
+        return {**data, "layers": {"flags": {}}}  # Variables from the console continue to override the file.
 
     async def change(request: Request) -> Response:
         function, form = function_from_path(request), await console.form(request)
@@ -183,21 +221,13 @@ def endpoints(console: Console) -> list[Endpoint]:
         unapplied = _find_unapplied(description)
         edits_unapplied = unapplied and (form.get("source") == unapplied or not description["revision"])
         source = unapplied if edits_unapplied else str(description["revision"])
-        if form.get("base", "") != _running_hash(description):
+        if form.get("base", "") != _identify_base(description, form.get("source", "")):
             return await editor(request, description, source, edits, outdated=True)
         try:
-            current = await load_files(function, source)
-            added = _parse_new_file(form, {*current.texts, *current.others})
-            changed = {path: text for path, text in edits.items() if current.texts.get(path) != text}
-            with await open_code(function, source) as archive:
-                packed_archive = await asyncio.to_thread(edit_archive, archive, changed | added)
             event = event_from_form(
                 {"type": f"{TYPE_PREFIX}command.service.update", "subject": str(function)}
             )
-            event["data"] = {
-                "metadata": {"namespace": function.third_party_id, "name": function.parser_id},
-                "spec": {"source": await store_archive(console, function, *packed_archive)},
-            }
+            event["data"] = await build_update(description, source, edits, form)
             return await plan_page(console, request, event, edited=True)
         except PlatformError as error:
             return await editor(request, description, source, edits, error=error)
@@ -213,7 +243,7 @@ def sort_files(texts: Mapping[str, str], handler: str) -> dict[str, str]:
 
     def rank(path: str) -> tuple[bool, bool, bool, str]:
         is_own = not folder or path.startswith(f"{folder}/")
-        is_handler = is_own and os.path.splitext(path.removeprefix(f"{folder}/"))[0] in stems
+        is_handler = is_own and posixpath.splitext(path.removeprefix(f"{folder}/"))[0] in stems
         return not is_handler, "/." in f"/{path}", not is_own, path
 
     return {path: texts[path] for path in sorted(texts, key=rank)}
@@ -229,8 +259,19 @@ async def store_archive(
     return {"type": "s3", "s3": {"bucket": location.bucket, "key": location.key}}
 
 
+def list_undecided(description: FunctionJson) -> list[str]:
+    """Return the IDs of the events that were neither applied nor rejected. Their drafts are still needed."""
+    pending = [description["parked"]["event_id"]] if description["parked"] else []
+    return pending + [each["id"] for each in description["events"] if each["status"] in (EXPIRED, SUPERSEDED)]
+
+
+def _identify_base(description: FunctionJson, source: str) -> str:
+    """Return the content hashes that an edit depends on. It is outdated once they have changed."""
+    build = description["build"] if source == LAST_BUILD else None
+    return _running_hash(description) + (build["content_hash"] if build else "")
+
+
 def _running_hash(description: FunctionJson) -> str:
-    """Return the content hash of the newest revision. A draft is outdated once that has changed."""
     return next((revision["content_hash"] or "" for revision in description["revisions"]), "")
 
 
@@ -248,13 +289,47 @@ def _find_unapplied(description: FunctionJson) -> str:
     return str(failed["revision"]) if failed and is_other_code else ""
 
 
-def _parse_new_file(form: Mapping[str, str], paths: Collection[str]) -> dict[str, str]:
+def _find_manifest(texts: Mapping[str, str]) -> str:
+    """Return the path of the function's function.yaml, or an empty string."""
+    paths = (posixpath.join(texts.get(FOLDER_FILE, "").strip(), name) for name in MANIFESTS)
+    return next((path for path in paths if path in texts), "")
+
+
+def _parse_canary(text: str) -> dict[str, list[int | str]]:
+    """Return the field of `spec` for a list such as `10, 50`. The event's parser checks the values."""
+    steps = [step.removesuffix("%") for step in text.replace(",", " ").split()]
+    return (
+        {"canary": [int(step) if step.isdecimal() and len(step) < 4 else step for step in steps]}
+        if steps
+        else {}
+    )
+
+
+def _parse_new_file(form: Mapping[str, str], texts: Mapping[str, str]) -> dict[str, str]:
     """Return the file that a form adds, if any. Raises InvalidEvent."""
     path, text = form.get("new", "").strip(), form.get("text", "")
     if not path:
         if text.strip():
             raise InvalidEvent("new: the new file needs a path, such as helpers.py")
         return {}
-    if problems := [f"{path} already exists; edit it above"] if path in paths else path_problems(path):
+    if problems := [f"{path} already exists; edit it above"] if path in texts else path_problems(path):
         raise InvalidEvent(f"new: {problems[0]}")
+    if reason := _explain_ineffective(path, {**texts, path: text}):
+        raise InvalidEvent(f"new: {path} {reason}")
     return {path: text}
+
+
+def _explain_ineffective(path: str, texts: Mapping[str, str]) -> str:
+    """Return why a deployment would ignore a file, or an empty string."""
+    if posixpath.basename(path) in MANIFESTS and path != _find_manifest(texts):
+        read = _find_manifest(texts) or posixpath.join(texts.get(FOLDER_FILE, "").strip(), MANIFESTS[0])
+        return f"would have no effect, because the function's settings come from {read}"
+    code = in_memory({name: text.encode() for name, text in texts.items()})
+    with contextlib.suppress(ValueError):  # The plan reports an invalid .funcignore.
+        if path in find_excluded(code, code.__getitem__):
+            return (
+                "is not deployed, because such files contain credentials or .funcignore lists it; "
+                "set variables and secrets under Settings"
+            )
+    is_source = unicodedata.normalize("NFC", path) in select_source_files(code)
+    return "" if is_source else "is not deployed, because it belongs to a tool or to installed packages"

@@ -15,12 +15,12 @@ from starlette.responses import Response
 from automation import schemas
 from automation.concurrency import large_payloads
 from automation.errors import InvalidEvent, PlatformError
-from automation.events import untrusted_json
 from automation.events.function_ids import TENANT_ATTRIBUTE
 from automation.events.json_members import read_members
 from automation.events.json_text import JsonText, encode
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES, is_custom_type
+from automation.events.results import MIN_ERROR_STATUS
 from automation.events.size_limits import MAX_EVENT_BYTES
 from automation.events.types import NOTIFI_TYPE_PREFIX, TYPE_PREFIX, TYPES
 from automation.function_stacks.function_list import MAX_LIMIT, Query
@@ -113,15 +113,16 @@ def endpoints(console: Console) -> list[Endpoint]:
             response = await send_event(console, request, event)
         except PlatformError as error:
             return invocation_form(request, fields, error=error)
+        answer, is_recorded = reply_data(response), response.status >= MIN_ERROR_STATUS
         return invocation_form(
             request,
             fields,
-            status_code=response.status,
+            status_code=response.status if is_recorded else _handler_status(answer) or response.status,
             milliseconds=1000 * (time.perf_counter() - started_at),
-            answer=reply_data(response),
+            answer=answer,
             body=_format_result(response.body),
             event=encode(event).decode() if len(event["data"]) <= _MAX_SHOWN_BYTES else "",
-            run=_run_id(event),
+            run=answer.get("run_id") or (_run_id(event) if is_recorded else ""),
         )
 
     return [
@@ -166,17 +167,18 @@ async def _read_json(fields: Mapping[str, str], name: str, default: str) -> Json
 
 
 def _format_result(response: bytes) -> str | None:
-    """Return the handler's return value as it was sent, or None if the response has none."""
+    """Return the handler's return value as JSON, or None if the response has none."""
     value = response
     with contextlib.suppress(ValueError):  # It is not an object.
         value = read_members(value).get("result", b"")
         value = read_members(value).get("body", value)
-    text = value.decode(errors="replace")
-    return (
-        (str(untrusted_json.loads_or_text(text)) if text.startswith('"') else indent_json(text))
-        if text
-        else None
-    )
+    return indent_json(value.decode(errors="replace")) if value else None
+
+
+def _handler_status(answer: Mapping[str, Any]) -> object:
+    """Return the status in a result, if any. A handler's own status does not become that of the response."""
+    result = answer.get("result")
+    return result.get("statusCode") if isinstance(result, dict) else None
 
 
 def _render_custom_form(

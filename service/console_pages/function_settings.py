@@ -24,7 +24,7 @@ from service.console.schedules import list_schedules
 from service.console_pages.change import confirm_plan, event_from_form, plan_page, send_for_reply
 from service.console_pages.function_heading import FUNCTION_PATH, load_heading
 from service.console_pages.responses import Console, redirect_to
-from service.console_pages.secrets import load_secrets, store_secret
+from service.console_pages.secrets import change_secret, load_secrets
 from service.rest.functions import require_function
 from service.rest.parameters import function_from_path
 from service.routes.routing import Endpoint
@@ -66,7 +66,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         function = function_from_path(request)
         await require_function(function, console.live_status.describe)
         try:
-            return await store_secret(console, request, f"/console/functions/{function}/settings")
+            return await change_secret(console, request, f"/console/functions/{function}/settings")
         except PlatformError as error:
             return await show(request, error)
 

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from starlette.requests import Request
@@ -16,7 +16,7 @@ from automation.function_stacks.function_list import Query
 from service.auth.tenant_scope import select_tenant
 from service.console.starter_code import LANGUAGES, TEMPLATES, Starter, load_starter
 from service.console_pages.change import event_from_form, plan_page, result_page, send_for_reply
-from service.console_pages.code import pack_archive, store_archive
+from service.console_pages.code import list_undecided, pack_archive, store_archive
 from service.console_pages.responses import Console, redirect_to
 from service.console_pages.scopes import enter_stage
 from service.routes.routing import Endpoint
@@ -39,7 +39,16 @@ def endpoints(console: Console) -> list[Endpoint]:
             "on": ", ".join(selected.spec.get("on", ())),
             "schedule": schedule,
         }
-        return _render_new_form(console, request, defaults | fields)
+        return _render_new_form(console, request, defaults | fields, undecided=await undecided(request))
+
+    async def undecided(request: Request) -> list[str]:
+        """Return the undecided events of the function that the URL names, if it exists."""
+        with contextlib.suppress(PlatformError):
+            function = _parse_function_id(request.query_params.get("name", ""))
+            select_tenant(request, function.third_party_id)
+            if description := await console.live_status.describe(function):
+                return list_undecided(description)
+        return []
 
     async def deploy(request: Request) -> Response:
         fields = await console.form(request)
@@ -149,8 +158,12 @@ def _parse_variables(text: str) -> dict[str, str]:
 
 
 def _render_new_form(
-    console: Console, request: Request, fields: Mapping[str, str], error: PlatformError | None = None
+    console: Console,
+    request: Request,
+    fields: Mapping[str, str],
+    error: PlatformError | None = None,
+    undecided: Sequence[str] = (),
 ) -> Response:
     """Render the form for a new function with the submitted values."""
     options = {"starter": _displayed_starter(fields), "templates": TEMPLATES, "languages": LANGUAGES}
-    return console.page(request, "new_function", error, given=fields, **options)
+    return console.page(request, "new_function", error, given=fields, undecided_events=undecided, **options)

@@ -20,6 +20,7 @@ from automation.errors import PlatformError
 from automation.events.size_limits import MAX_EVENT_BYTES
 from automation.events.string_formats import VARIABLE_NAME
 from automation.functions.conditions import Condition
+from automation.functions.remedies import RolloutConflict
 from automation.invocations.custom_events import CustomEventRouter
 from automation.invocations.function_lookups import FunctionLookups
 from automation.invocations.invoker import Invoker
@@ -31,6 +32,7 @@ from automation.secrets.function_secrets import FunctionSecrets
 from automation.secrets.secret_values import describe_short_value
 from automation.status.live_status import LiveStatus
 from automation.updates.event_queues import EventQueues
+from service.console.advice import omit_asides
 from service.console.forms import identify_forms
 from service.console.rendering import render
 from service.console.scope import Scope, format_url
@@ -92,9 +94,8 @@ def error_page(console: "Console", request: Request, error: PlatformError) -> Re
         )
     title = _TITLES.get(error.status, "Request failed")
     correlation_id = "" if error.status == 404 else request.state.context.correlation_id
-    response = page(
-        request, "error", error.status, title=title, message=error.message, correlation_id=correlation_id
-    )
+    values = {"message": omit_asides(error.message), "conflict": _conflict_of(request, error)}
+    response = page(request, "error", error.status, title=title, correlation_id=correlation_id, **values)
     response.headers.update(error_headers(error))
     return response
 
@@ -198,6 +199,7 @@ class Console(ServiceDependencies):
             "problems": problems_of(error),
             # The form of a secret redirects to one of several pages.
             "secret_warning": describe_short_value(key) if VARIABLE_NAME.accepts(key) else "",
+            "conflict": _conflict_of(request, error),
         }
         response = page(request, template, error.status if error else 200, **defaults | values)
         if error:
@@ -228,7 +230,12 @@ class Console(ServiceDependencies):
 
 def problems_of(error: PlatformError | None) -> tuple[str, ...]:
     """Return an error's messages for a form."""
-    return (error.details or (error.message,)) if error else ()
+    return tuple(map(omit_asides, error.details or (error.message,))) if error else ()
+
+
+def _conflict_of(request: Request, error: PlatformError | None) -> RolloutConflict | None:
+    """Return an error that has remedies, if the user may apply them."""
+    return error if isinstance(error, RolloutConflict) and "deploy" in request.state.holder.rights else None
 
 
 def redirect_to(address: str) -> Response:

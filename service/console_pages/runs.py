@@ -37,10 +37,11 @@ from automation.runs.record import (
     WAITING,
     Run,
 )
-from automation.runs.run_texts import RUN_AGAIN, with_subject
+from automation.runs.run_texts import with_subject
 from automation.runs.search import MAX_LISTED_FUNCTIONS, RunFilter
 from automation.runs.store import Query
 from service.clients.dead_letter_client import find_dead_letter
+from service.console.advice import omit_asides
 from service.console.run_steps import Timeline, tree
 from service.console.scope import Scope
 from service.console_pages import dead_letters
@@ -134,7 +135,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             request,
             "durable_run" if is_durable else "run",
             error,
-            problem=error and f"{error_title}: {error.message.replace(RUN_AGAIN, 'nothing was repeated')}",
+            problem=error and f"{error_title}: {omit_asides(error.message)}",
             scope=Scope(record.function.third_party_id),
             name=str(record.function),
             running=description["revision"] if description else None,

@@ -1,4 +1,4 @@
-"""The page of a stage's shared secrets, and the form that sets a secret of a stage or of a function.
+"""The page of a stage's shared secrets, and the forms that change a secret of a stage or of a function.
 
 The form takes the same path as the API: approval gates, the audit log, restarts, and the return to the
 previous value if a restart fails. A value is never part of a response, so the form has no preview. It names
@@ -21,6 +21,7 @@ from automation.secrets import secret_values
 from automation.secrets.function_secrets import secret_name_of
 from automation.secrets.secret_changes import IN_PROGRESS, SecretChange, Status
 from components.manifests.function_variables import RESERVED
+from service.auth.tenant_scope import select_tenant
 from service.console.scope import format_url
 from service.console_pages.function_list import read_summaries
 from service.console_pages.responses import Console, redirect_to
@@ -53,17 +54,22 @@ def endpoints(console: Console) -> list[Endpoint]:
 
     async def store(request: Request) -> Response:
         try:
-            return await store_secret(console, request, request.url.path)
+            return await change_secret(console, request, request.url.path)
         except PlatformError as error:
             return await show(request, error)
 
     return [Endpoint("GET", PATH, show), Endpoint("POST", PATH, store)]
 
 
-async def store_secret(console: Console, request: Request, page: str) -> Response:
-    """Set the secret in a form, and redirect to its plan or to `page`. Raises PlatformError."""
+async def change_secret(console: Console, request: Request, page: str) -> Response:
+    """Set or delete the secret in a form, and redirect to its plan or to `page`. Raises PlatformError."""
     owner, fields = owner_from_path(request), await console.form(request)
     key, value = fields.get("key", "").strip(), fields.get("value", "")
+    if fields.get("do") == "delete":
+        if key in await console.secrets.inspect(owner, secret_values.user_keys):
+            sender, rotation = request.state.holder.sender, console.plan_api.secret_rotation
+            await rotation.delete(owner, key, sender, select_tenant(request), dry_run=False)
+        return redirect_to(page)
     # The field is masked, so a user who presses Enter to submit it does not see the line break.
     if "\n" not in (line := value.rstrip("\n")):
         value = line

@@ -131,7 +131,7 @@ def _find_source_problems(event: BuildRequest, settings: AutomationSettings) -> 
     elif _reads_default_location(event) and not settings.confines_code:
         yield (
             "the event names no source location, and all tenants share the default location; send "
-            f"s3_prefix: {own_folder}, or use `kn-lambda deploy`"
+            f"s3_prefix: {own_folder} (CLI: use `kn-lambda deploy`)"
         )
 
 

@@ -201,7 +201,7 @@ async def get_replay_test(
     """Return a function's latest replay test, with each invocation's result. Raises NotFound."""
     function, replay_test = function_from_path(request), description["trial"]
     if replay_test is None:
-        raise NotFound(f"{function} has no replay test; deploy it with --replay-test, or set spec.replayTest")
+        raise NotFound(f"{function} has no replay test; set spec.replayTest (CLI: deploy with --replay-test)")
     with_data = request.state.holder.sees_data
     invocations = await service.readers.call(history.report, function, replay_test["id"], with_data=with_data)
     return {**replay_test, "calls": invocations}

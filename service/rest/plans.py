@@ -164,8 +164,8 @@ async def resend_event(
     if message is None:
         raise NotFound(
             await readers.call(plans.end_reason, plan_id)
-            or "no event is stored for this plan; GET /plans lists all pending plans. To approve an "
-            "event from a batch, resend it with the planid attribute"
+            or "no event is stored for this plan; GET /plans lists all pending plans; for an event "
+            "from a batch, its sender must resend it with the planid attribute"
         )
     incoming = await large_payloads.run(len(message), read_stored, message, extensions, context)
     # The event's content was authorized for its sender. It may be one that the approver could not send.

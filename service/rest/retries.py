@@ -56,7 +56,7 @@ RETRY_SECONDS: Final = 15.0
 _REPLAY_BATCH: Final = 50
 """A replay locks the queue for all tenants, and takes a tenth of a second for each dead letter."""
 _UNREAD: Final = "the dead-letter queue could not be read in time; retry later"
-_INHERITED: Final = "it failed in a deleted function of the same name; `runs retry RUN` sends it to this one"
+_INHERITED: Final = "it failed in a deleted function of the same name; retry it alone to send it to this one"
 _UNREACHED: Final = ("404", "409", str(UNREACHABLE_STATUS))
 """The statuses of a dead letter whose function was missing or not deployed."""
 _RUNS: Final = "runs"

@@ -109,8 +109,8 @@ def _build_token(
     scope, temporary_only = tenant or creator.tenant, body.get("temporary_only") or creator.temporary_only
     if temporary_only and not stages.stage_of(scope):
         raise InvalidEvent(
-            "a token for temporary stages must be restricted to stages; add --stage 'pr-*', or send a tenant "
-            f"such as {scope or 'acme'}{stages.SEPARATOR}pr-*"
+            "a token for temporary stages must be restricted to stages; send a tenant such as "
+            f"{scope or 'acme'}{stages.SEPARATOR}pr-* (CLI: add --stage 'pr-*')"
         )
     expiries = [creator.stored.expires_at] if creator.stored and creator.stored.expires_at else []
     if ttl_seconds := body.get("ttl_seconds"):

@@ -117,7 +117,7 @@ def importing(line):
     return {"parser.py": "import prices", "prices.py": line, "teas.py": "TEA = 3"}
 
 
-OTHERS = "default, lambdaHandler; found work; rename one of them, or deploy with --handler parser.work ("
+OTHERS = "default, lambdaHandler; found work; rename one of them, or set spec.runtime.handler"
 
 
 @by_language(
@@ -139,7 +139,7 @@ OTHERS = "default, lambdaHandler; found work; rename one of them, or deploy with
     nodejs=[
         ("exports.Tea = class {}; exports.work = () => 1", "", OTHERS),
         ("require('./nope')", "", "does the file exist"),
-        ({"other.js": ""}, "", "found other.js; name the file parser.js, or deploy with"),
+        ({"other.js": ""}, "", "found other.js; name the file parser.js, or set spec"),
         ("", "jobs.run", "no module jobs in the code folder"),
         ({"parser.js": "", "../outside.js": EXPORTS_RUN}, "../outside.run", "no module ../outside"),
         ("exports.handler = (e, c, done, more) => 1", "", "takes 4 arguments"),

@@ -11,6 +11,9 @@ SAME_ORIGIN = {"sec-fetch-site": "same-origin"}
 HOSTILE = "<b id=injected>bold</b><script>document.title='injected'</script>"
 LOG = f"INFO[0000] one\n{HOSTILE}\nERROR three\n".encode()
 PAGES = ["/console", "/console/functions/acme/hello", "/console/functions/acme/resize", "/console/plans"]
+FOREIGN_ADVICE = re.compile(
+    r"(?<![\w-])--[a-z][\w-]*|kn-lambda \w+|\b(?:GET|PUT|POST|DELETE) /\w+\S* [a-z]+|\(CLI:"
+)
 
 
 async def populated_platform(folder, **changes):
@@ -60,8 +63,19 @@ def page_text(response):
     return " ".join(re.sub(r"<[^>]+>", " ", body).split())
 
 
+def find_foreign_advice(page):
+    """Return the flags, routes and commands in a page's prose. Copyable commands and data are exempt."""
+    exempt = r'<(copy-text|textarea|pre|table(?= class="differences"))\b.*?</\1>'
+    prose = re.sub(exempt, " ", page.partition("<main")[2], flags=re.DOTALL)
+    return FOREIGN_ADVICE.findall(html.unescape(re.sub(r"<[^>]+>", " ", prose)))
+
+
 def assert_shows(page, *texts, status=200):
-    """Assert that a page's text or markup has these strings, and that HOSTILE is escaped."""
+    """Assert that a page's text or markup has these strings, and that HOSTILE is escaped.
+
+    No page may recommend what the console does not have.
+    """
+    assert find_foreign_advice(page.text) == [], find_foreign_advice(page.text)
     assert (page.status_code, HOSTILE in page.text) == (status, False), page_text(page)
     content = html.unescape(f"{page_text(page)}\n{page.text}")
     assert not [text for text in texts if text not in content], page_text(page)

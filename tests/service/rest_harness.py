@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+import hashlib
+from types import SimpleNamespace
 
 import uvicorn
 
@@ -59,6 +61,16 @@ class RestHarness(World):
         """Make later events refer to this function, such as `acme/hello`, and upload its code."""
         self.function = FunctionId(*name.split("/"))
         self.put(code, parser=self.function.parser_id)
+
+    async def finish_build(self, *, fails=False):
+        """End the latest build, whoever has started it. Different code gets different images."""
+        build = self.latest_build()
+        started = SimpleNamespace(
+            fields={"job_name": build.job_name, "image_uri": build.image, "content_hash": build.content_hash}
+        )
+        digest = f"sha256:{hashlib.sha256(build.content_hash.encode()).hexdigest()}"
+        failure = self.build_failed(started, message="SyntaxError: invalid syntax")
+        await self.send(failure if fails else self.build_complete(started, image_digest=digest))
 
     def stacks_read(self):
         """Return the list of the stacks that are read from now on."""

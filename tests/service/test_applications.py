@@ -217,7 +217,7 @@ async def test_overridden_edit_is_reported_with_its_remedy(override, edit, world
     write_files(app, {"one/function.yaml": f"spec: {{{edit}}}"})
 
     err = (await world.deploy_all("--changed")).err
-    await world.kn(err.partition("to apply that value: kn-lambda ")[2].splitlines()[0])
+    await world.kn(err.partition("to apply that value, run `kn-lambda ")[2].partition("`")[0])
 
     assert world.state("acme/one").deployment.number == 3
     assert "overrides" not in (await world.deploy_all()).err

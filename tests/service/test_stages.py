@@ -220,7 +220,7 @@ async def test_quota_error_lists_the_usage_by_stage_and_its_remedies_work(make_w
     for attributes in ({"dryrun": True}, {}):
         assert (
             "the others use 30 (pr-1: 20, production: 10); set spec.scaling.maxReplicas to 5 in this stage's "
-            "entry under `stages:`, or delete stages that you no longer need"
+            "entry under `stages:`, or delete functions in stages that you no longer need"
         ) in error_text(await deploy(world, "acme..pr-2/app", ttl=HOUR, attributes=attributes), 400)
     assert "delete stages" not in error_text(await deploy(world, "acme..pr-1/third"), 400)
 

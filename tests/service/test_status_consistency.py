@@ -12,6 +12,7 @@ from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, RolloutPolicy
 from automation.functions.inputs import RolloutObserved
 from automation.runs.record import REQUESTED, STARTED, Entry, TriggeringEvent
+from service.console.advice import omit_asides
 from tests.automation.tables import cases
 from tests.service.console_helpers import deletion, page_text, signed_in
 from tests.service.durable_helpers import REFUNDS, begin, deploy_refunds, start_waiting_run
@@ -152,8 +153,8 @@ async def test_function_status_matches_in_all_interfaces(happens, state, line, p
     if worst["level"] != "waits":
         advice = commands[0].replace("kn-lambda doctor", "in the environment's project folder")
         assert f"{worst['line']} {advice}" in await places.cli_output("doctor")
-    assert worst["line"].casefold() in await places.page()
-    headline = f"{worst['title']} {worst['headline']}".strip().casefold()
+    assert omit_asides(worst["line"]).casefold() in await places.page()
+    headline = omit_asides(f"{worst['title']} {worst['headline']}").strip().casefold()
     page = await places.page(f"/functions/{function}")
     assert headline in page
     assert re.search(FUNCTION_PAGE_PATTERNS.get(happens, ""), page), page

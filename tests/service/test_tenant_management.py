@@ -234,7 +234,7 @@ async def test_deployment_mentions_a_pause_and_a_canary(world):
     source = {"type": "inline", "inline": {"code": "def handler(e): return 2"}}
     response = await world.request_deployment("acme/app", source=source, rollout={"steps": [10]})
     canary, pause = response.json()["notes"]
-    assert "10% of traffic until you run `kn-lambda promote acme/app`" in canary
+    assert "10% of traffic until you promote it (CLI: `kn-lambda promote acme/app`" in canary
     assert "kn-lambda resume acme/app" in pause
 
 

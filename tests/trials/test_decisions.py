@@ -127,7 +127,7 @@ async def test_hint_for_durable_function_names_it(world):
     durable = Configuration(durable=Durable())
     await world.send(world.function_deploy(tries=True, image=IMAGE, configuration=durable))
     (condition,) = status_of(world.describe()).conditions
-    assert f"`kn-lambda runs check {world.function}` to replay their runs" in condition.line
+    assert f"`kn-lambda runs check {world.function}` replays their runs" in condition.line
 
 
 async def test_replay_test_requires_request_and_running_revision(world):

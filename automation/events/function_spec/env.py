@@ -80,7 +80,7 @@ def find_secret_problems(keys: Any, variables: Collection[str], path: str) -> It
 
 def _find_secret_problem(key: Any, earlier_keys: Collection[Any], variables: Collection[str]) -> str:
     if not isinstance(key, str) or "=" in key:  # Do not print it, because it may contain the value.
-        return "list only the name, and store the value with `secret set`"
+        return "list only the name, and store the value as a secret (CLI: `secret set`)"
     if not VARIABLE_NAME.accepts(key):
         return f"invalid name {key[:100]!r}; allowed: {VARIABLE_NAME.allowed}"
     if key in RESERVED:

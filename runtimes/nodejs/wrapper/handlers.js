@@ -254,7 +254,7 @@ function findFunction(module, exported, wanted) {
 }
 
 function handlerFlagHint(handler) {
-  return `deploy with --handler ${handler} (spec.runtime.handler)`;
+  return `set spec.runtime.handler (CLI: --handler) to ${handler}`;
 }
 
 function isPlainFunction(value) {

@@ -36,7 +36,7 @@ CONVENTIONAL_MODULES = ("parser", "main", "handler", "index")
 FALLBACK_FUNCTIONS = ("handler", "main", "parse", "lambda_handler", "handle")
 
 _SIGNATURE_HINT = "write `def handler(event):` or `def handler(event, context):` (async is supported)"
-_HANDLER_FLAG_HINT = "deploy with `--handler module.function` (spec.runtime.handler)"
+_HANDLER_FLAG_HINT = "set spec.runtime.handler (CLI: --handler) to `module.function`"
 _COMPLEX_SIGNATURE_FLAGS = 0x04 | 0x08 | 0x20 | 0x200
 """Flags of a code object: `*args`, `**kwargs` and the two kinds of generators."""
 _PROJECT = "_project"

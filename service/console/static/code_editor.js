@@ -2,14 +2,19 @@
 
 /**
  * Saves a form's draft in this tab until it is deployed, because console pages are never cached. A draft has only the
- * edited fields, and a field with `data-variant` has a value for each variant.
+ * edited fields, and a field with `data-variant` has a value for each variant. Once it is sent, it is restored only if its
+ * event is among those in the attribute `undecided`.
  */
 class SavedDraft extends HTMLElement {
   connectedCallback() {
     const form = this.closest("form");
     const { base, name } = form.elements;
     const key = `draft ${this.getAttribute("key")}`;
-    const load = () => ({ values: {}, ...JSON.parse(sessionStorage.getItem(key)) });
+    const load = () => {
+      const stored = JSON.parse(sessionStorage.getItem(key));
+      const isOpen = stored && (!stored.sentAs || JSON.parse(this.getAttribute("undecided")).includes(stored.sentAs));
+      return isOpen ? stored : { values: {} };
+    };
     const keyOf = (field) => `${field.name} ${field.dataset.variant ?? ""}`;
     const draft = load();
     const fields = [...form.querySelectorAll("textarea, input:not([type=hidden])")];
@@ -22,7 +27,7 @@ class SavedDraft extends HTMLElement {
         field.value = draft.values[keyOf(field)];
         field.closest("details")?.setAttribute("open", "");
       }
-      this.#offerDiscard(() => {
+      this.#offerDiscard(draft.sentAs, () => {
         if (base) base.value = currentBase;
         for (const field of fields) {
           field.value = field.defaultValue;
@@ -37,7 +42,7 @@ class SavedDraft extends HTMLElement {
     });
   }
 
-  #offerDiscard(discard) {
+  #offerDiscard(isSent, discard) {
     const button = document.createElement("button");
     button.type = "button";
     button.className = "quiet";
@@ -48,7 +53,7 @@ class SavedDraft extends HTMLElement {
     });
     this.className = "notice";
     this.setAttribute("role", "status");
-    this.replaceChildren("Your unsaved draft was restored. ", button);
+    this.replaceChildren(isSent ? "Your change has not been approved, so its draft was restored. " : "Your unsaved draft was restored. ", button);
   }
 }
 

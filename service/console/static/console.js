@@ -224,12 +224,15 @@ if (user && sessionStorage.getItem("user") !== user) {
 }
 document.addEventListener("submit", ({ target }) => target.action.includes("/sign-out") && sessionStorage.clear());
 
-/** Discard the drafts of the function whose code was just deployed. */
-const deployed = new URLSearchParams(location.hash.slice(1)).get("deployed");
+/** Discard the drafts of the function whose code was just deployed, or mark them with the event that awaits approval. */
+const { deployed, pending: sentAs } = Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
 if (deployed) {
   history.replaceState(null, "", location.pathname + location.search);
   for (const [key, text] of Object.entries(sessionStorage)) {
-    if (key.startsWith("draft ") && JSON.parse(text).of === deployed) sessionStorage.removeItem(key);
+    const draft = key.startsWith("draft ") && JSON.parse(text);
+    if (draft.of !== deployed) continue;
+    if (sentAs) sessionStorage.setItem(key, JSON.stringify({ ...draft, sentAs }));
+    else sessionStorage.removeItem(key);
   }
 }
 

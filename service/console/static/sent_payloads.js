@@ -10,7 +10,7 @@ class SentPayloads extends HTMLElement {
       const button = document.createElement("button");
       button.type = "button";
       button.className = "quiet";
-      button.textContent = text;
+      button.textContent = text.slice(0, 200); // A block would take seconds to lay out.
       button.addEventListener("click", () => {
         this.#save(form.elements.payload.value);
         form.elements.payload.value = text;

@@ -100,8 +100,8 @@ def test_unchanged_code_is_skipped_with_health():
     assert "is already up to date" in RUNNING.after(start("v0")).reply.message
     assert "is not healthy: exit code 1" in NEW.after(image(), crashing(60), image()).reply.message
     reply = NEW.after(start(), built(), crashing(60), start()).reply
-    assert "is not healthy: exit code 1; fix the cause, or use --force" in reply.message
-    assert "is not healthy; fix the cause, or use --force" in replies.redact(reply).message
+    assert "is not healthy: exit code 1; fix the cause (CLI: use --force" in reply.message
+    assert "is not healthy; fix the cause (CLI: use --force" in replies.redact(reply).message
 
 
 def env(**variables):
@@ -186,7 +186,7 @@ def test_flag_override_note_explains_reset():
     after, (note,) = deployed(deployed(Spec(), {}, three)[0], two)
     assert after.configuration.min_scale == 3
     assert note.startswith("scaling.minReplicas was set outside function.yaml and overrides ")
-    assert note.endswith("to apply that value: kn-lambda deploy FOLDER --name tp1/p1 --min auto")
+    assert note.endswith("to apply that value, run `kn-lambda deploy FOLDER --name tp1/p1 --min auto`)")
     assert deployed(after, two, {}, ["scaling.minReplicas"])[0].configuration.min_scale == 2
 
 
@@ -205,7 +205,7 @@ def test_runtime_flags_override_file_until_reset(name, path, flag, by_flag, in_f
     after, (note,) = deployed(flagged, file)
     assert getattr(after, name) == getattr(flagged, name) != getattr(from_file, name)
     assert note.startswith(f"{path} was set outside function.yaml")
-    assert note.endswith(f" {flag} auto")
+    assert note.endswith(f" {flag} auto`)")
     assert deployed(after, file, {}, [path]) == (from_file, ())
 
 

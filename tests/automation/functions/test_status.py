@@ -165,8 +165,8 @@ def test_canary_offers_promote_and_rollback():
     assert [
         (remedy.label, remedy.command, remedy.data) for remedy in status_of(WAITS).conditions[0].remedies
     ] == [
-        ("Send 50% of traffic to revision 4", f"promote {F}", {"percent": 50}),
-        ("Send all traffic to revision 4", f"promote {F} --all", {"percent": 100}),
+        ("Send 50% of traffic to revision 4", f"promote {F}", {"percent": 50, "revision": 4}),
+        ("Send all traffic to revision 4", f"promote {F} --all", {"percent": 100, "revision": 4}),
         ("Roll back to revision 3", f"rollback {F} 3", {"revision": 3}),
     ]
 

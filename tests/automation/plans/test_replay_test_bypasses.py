@@ -159,7 +159,7 @@ def gated(world):
 
 @cases(
     (changed(http=True), "replay tests do not support web functions"),
-    (changed(durable=Durable()), "replay tests do not support durable functions; use"),
+    (changed(durable=Durable()), "replay tests do not support durable functions (CLI"),
     (changed(calls=HistorySettings(off=True)), "its invocation history is deleted"),
     (changed(calls=HistorySettings(mask=("mail",))), "its outgoing requests are no longer recorded"),
     (
