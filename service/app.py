@@ -23,6 +23,7 @@ from automation.runs.record import Run
 from automation.runs.search import RunSearch
 from automation.runs.traces import Trace, find_trace
 from automation.tenants import held_events
+from automation.tenants.held_event_search import HeldEventSearch
 from components.naming.stages import owner_of
 from service.auth.data_access import DataAccess
 from service.auth.event_signatures import Signatures
@@ -316,6 +317,8 @@ def _create_user_endpoints(
         run_search=RunSearch(
             deps.runs, deps.invocation_history, automation.durable_runs.read_input, deps.system
         ),
+        held_search=HeldEventSearch(deps, automation.held_events),
+        backlogs=automation.backlogs,
         durable_runs=automation.durable_runs,
         job_runs=deps.job_runs,
         audit_log=automation.audit_log,

@@ -127,6 +127,7 @@ class ObservationsJson(TypedDict, total=False):
     public_url: str
     address_problem: AddressProblemJson | None
     ended: ProcessExitJson
+    suspension: str
     cold_starts: ColdStartsJson
     deployment: DeploymentJson
     status: StatusJson

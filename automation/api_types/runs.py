@@ -97,6 +97,7 @@ class RunJson(OwnedJson):
     more: int
     began_at: str
     ended_at: str
+    updated_at: str
     next_try_at: str | None
     duration_ms: float | None
     cold_start: bool | None
@@ -172,6 +173,7 @@ class DeliveryJson(OwnedJson):
     error: RunErrorJson | None
     run_id: str | None
     dead_letter: str | None
+    note: str | None
     lines: list[LogLineJson]
 
 

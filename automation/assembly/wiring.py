@@ -451,6 +451,7 @@ def create_automation(deps: Dependencies) -> Automation:
         live_status=close_last(
             LiveStatus(
                 settings=settings,
+                tenants=deps.tenants,
                 stacks=deps.stacks,
                 function_list=deps.function_list,
                 build_queue=deps.build_queue,

@@ -564,12 +564,16 @@ def _failed_invocation_conditions(description: FunctionJson, observed: Observed)
     view_last = Remedy(label="View the last failure", command=show, page=f"runs/{run['id']}")
     count = ("At least " if observed.has_more else "") + texts.pluralize(most_frequent.count, "invocation")
     others = sum(entry.count for entry in errors) - most_frequent.count
+    title = f"{count} failed{most_frequent.retries_note}" + (f" since revision {since}" if since else "")
+    # The runs are only the latest, but every dead letter is counted, whatever its error and revision.
+    letter_count = observed.dead_letters.functions.get(function_name(description), 0)
+    if observed.has_more and letter_count > most_frequent.count + others:
+        title = f"At least {texts.pluralize(letter_count, 'invocation')} failed"
+        title, others = title + (f", and this error began with revision {since}" if since else ""), 0
     condition = Condition(
         reason=Reason.CALLS_FAILED,
         level=Level.FAILED if final else Level.WAITS,
-        title=f"{count} failed{most_frequent.retries_note}"
-        + (f" since revision {since}" if since else "")
-        + ("" if final else " and will be retried"),
+        title=title + ("" if final else " and will be retried"),
         cause=" in ".join(filter(None, (most_frequent.message, most_frequent.place))),
         note=f"{others:,} more failed with {texts.pluralize(len(errors) - 1, 'other error')}."
         if others
@@ -640,12 +644,13 @@ def _loop_conditions(description: FunctionJson, observed: Observed) -> Iterator[
 def _decision_conditions(description: FunctionJson, observed: Observed) -> Iterator[Condition]:
     rollout, pending_approval = description["rollout"], description["parked"]
     if description.get("suspended"):
+        reason = description.get("suspension", "the function is paused, or its tenant is suspended")
         yield Condition(
             reason=Reason.SUSPENDED,
             level=Level.ASKS,
             title="The function is stopped, because its tenant is suspended"
             if description.get("stopped")
-            else "The function is paused, or its tenant is suspended",
+            else reason.capitalize(),
             note="Its events are held until an operator resumes it, or until they expire.",
             remedies=(Remedy(label="View the tenant", command="tenants", page="tenants"),),
         )

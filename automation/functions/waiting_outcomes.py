@@ -113,7 +113,20 @@ def waiting_outcome_conditions(waiting: WaitingOutcomes) -> Iterator[Condition]:
             note="Fix the receiver of callbacks, or purge the outcomes that it will never accept.",
         )
     for tenant in tenants[:_MAX_NAMED_TENANTS]:
-        outcomes, has_room = late[tenant], waiting.room.admits(tenant)
+        yield from failing_callback_conditions(tenant, waiting)
+    if others := tenants[_MAX_NAMED_TENANTS:]:
+        yield Condition(
+            reason=Reason.OUTCOMES_WAITING,
+            level=Level.ASKS,
+            title=f"Callbacks of {texts.pluralize(len(others), 'more tenant')} are failing",
+            cause=texts.abbreviate(others, 4 * _MAX_NAMED_TENANTS),
+        )
+
+
+def failing_callback_conditions(tenant: str, waiting: WaitingOutcomes) -> Iterator[Condition]:
+    """Yield a condition for operators if a tenant's outcomes have waited for long, or fill its room."""
+    if tenant in waiting.by_tenant and _is_late(tenant, waiting):
+        outcomes, has_room = waiting.by_tenant[tenant], waiting.room.admits(tenant)
         effect = "" if has_room else "; its events are rejected or wait"
         purge = Remedy(label="Purge the tenant's outcomes", command=f"backlog purge --outcomes {tenant}")
         yield Condition(
@@ -123,13 +136,6 @@ def waiting_outcome_conditions(waiting: WaitingOutcomes) -> Iterator[Condition]:
             cause=outcomes.error,
             note=f"{_advise(outcomes)} The outcomes are retried for seven days.",
             remedies=(purge,) if tenant and not has_room else (),
-        )
-    if others := tenants[_MAX_NAMED_TENANTS:]:
-        yield Condition(
-            reason=Reason.OUTCOMES_WAITING,
-            level=Level.ASKS,
-            title=f"Callbacks of {texts.pluralize(len(others), 'more tenant')} are failing",
-            cause=texts.abbreviate(others, 4 * _MAX_NAMED_TENANTS),
         )
 
 

@@ -72,6 +72,18 @@ class TenantRecord:
         """Whether it is deleted, or its deletion can no longer be rejected."""
         return self.state in (State.ERASING, State.DELETED)
 
+    @property
+    def may_hold_events(self) -> bool:
+        """Whether any of its functions can have held events."""
+        return bool(self.state != State.ACTIVE or self.paused or self.changed_at)
+
+    def explain_suspension(self, function: FunctionId) -> str:
+        """Return why one of its functions must not run, or an empty string."""
+        state = "being deleted" if self.is_being_deleted else self.state
+        if str(function) not in self.paused:
+            return "" if state == State.ACTIVE else f"the function's tenant is {state}"
+        return "the function is paused" + ("" if state == State.ACTIVE else f", and its tenant is {state}")
+
     def suspends(self, function: FunctionId) -> bool:
         """Return whether one of its functions must not run."""
         return self.state != State.ACTIVE or str(function) in self.paused

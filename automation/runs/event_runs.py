@@ -17,6 +17,7 @@ from automation.logs.lines import PodLine, invocation_of, parse_message, timesta
 from automation.runs.record import (
     CALL,
     FAILED,
+    HELD,
     SUCCEEDED,
     Entry,
     Run,
@@ -52,28 +53,42 @@ def split_log(steps: Sequence[CorrelatedLine], event_id: str) -> dict[str, tuple
     return {run: (attempts[::-1], lines[::-1]) for run, (attempts, lines) in logs.items()}
 
 
-def combine(records: Iterable[Run], logs: Mapping[str, tuple[list[Entry], list[PodLine]]]) -> list[Delivery]:
-    """Return one delivery for each run ID, by function and time. `records` has the best sources first."""
+def combine(
+    records: Iterable[Run], logs: Mapping[str, tuple[list[Entry], list[PodLine]]], held: Iterable[Run]
+) -> list[Delivery]:
+    """Return one delivery for each function and sender, in order. `records` has the best sources first."""
     by_id = defaultdict[str, list[Run]](list)
     for run in records:
         by_id[run.entry.run_id].append(run)
-    deliveries = []
-    for key in {*by_id, *logs}:
+    held_by_id = {run.id: [run] for run in held}
+    by_sender = defaultdict[tuple[FunctionId, str], list[Delivery]](list)
+    for key in {*by_id, *logs, *held_by_id}:
         attempts, lines = logs.get(key, ([], []))
         logged = [replace(Run.of_invocation(key, attempts[-1]), attempts=len(attempts))] if attempts else []
-        if runs := [*by_id.get(key, ()), *logged]:
-            deliveries.append(Delivery(_merge(runs), key in by_id, lines))
+        if runs := [*by_id.get(key, ()), *logged, *held_by_id.get(key, ())]:
+            delivery = Delivery(run := _merge(runs), key in by_id, lines)
+            by_sender[run.function, run.entry.event.sent_source].append(delivery)
+    deliveries = map(_join_retries, by_sender.values())
     return sorted(deliveries, key=lambda delivery: (delivery.run.function, delivery.run.began_at))
 
 
+def _join_retries(deliveries: Sequence[Delivery]) -> Delivery:
+    """Return the last retry of a durable run, with the attempts and the lines of the runs before it."""
+    ids = {each.run.entry.run_id for each in deliveries}
+    last = max(deliveries, key=lambda each: (each.run.rerun_id not in ids, each.run.began_at))
+    run = replace(last.run, attempts=sum(each.run.attempts for each in deliveries))
+    lines = sorted((line for each in deliveries for line in each.lines), key=lambda line: line.at)
+    return replace(last, run=run, lines=lines)
+
+
 def _merge(runs: Sequence[Run]) -> Run:
-    """Complete the first run with what the others know. The latest record decides its state."""
+    """Complete the first run with what the others know. A held event or the latest record gives its state."""
     run = runs[0]
     if run.kind != CALL:  # Its record is complete, and its handler's return does not end it.
         return run
     for other in runs[1:]:
         run = replace(run.completed_by(other), attempts=max(run.attempts, other.attempts))
-        if other.state != run.state and other.ended_at > run.history[-1].at:
+        if other.state == HELD or (other.state != run.state and other.ended_at > run.history[-1].at):
             run = replace(other.completed_by(run), id=run.id, began_at=run.began_at, attempts=run.attempts)
         elif other.state == run.state == FAILED and not run.entry.stack:
             entry = replace(run.entry, stack=other.entry.stack, code=run.entry.code or other.entry.code)

@@ -72,6 +72,8 @@ MOVED: Final = "moved"
 WAITING: Final = "waiting"
 RUNNING: Final = "running"
 STATES: Final = (FAILED, RESENT, SUCCEEDED, WAITING, RUNNING, CANCELLED)
+HELD: Final = "held"
+"""The state of an event that is stored until its function may run. Only an event's status has it."""
 CALL: Final = "call"
 JOB: Final = "job"
 DURABLE: Final = "durable"
@@ -364,6 +366,11 @@ class Run:
         return self.kind == CALL and self.state == FAILED and self.next_try_at is None
 
     @property
+    def is_superseded(self) -> bool:
+        """Whether it is a failed durable run whose retry is another run."""
+        return self.kind == DURABLE and self.state == RESENT
+
+    @property
     def succeeded_first_try(self) -> bool:
         """Whether it is an invocation with no recorded failure."""
         return self.kind == CALL and [entry.kind for entry in self.history] == [SUCCEEDED]
@@ -402,6 +409,7 @@ class Run:
             "more": self.more,
             "began_at": self.began_at.isoformat(),
             "ended_at": self.ended_at.isoformat(),
+            "updated_at": max(self.ended_at, self.history[-1].at).isoformat(),
             "next_try_at": self.next_try_at.isoformat() if self.next_try_at else None,
             "duration_ms": attempt.duration_ms,
             "cold_start": start.is_cold if start else None,

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from automation.api_types.runs import JobProgressJson, RunDetailsJson, RunJson, StepJson
 from automation.events.schedule_events import schedule_of
-from automation.functions.texts import describe_blockage, invocation_kind, is_blocked
+from automation.functions.texts import describe_blockage, display_term, invocation_kind, is_blocked
 
 RUN_AGAIN: Final = "nothing was repeated (CLI: to run it again anyway, add --again) (API: send again=true)"
 ALREADY_RETRIED: Final = f"a retry of this run has started, and has no result yet; {RUN_AGAIN}"
@@ -48,6 +48,16 @@ def title_of(run: RunJson, data: Any = None) -> str:
             noun = "" if name == "id" or str(value).startswith("order") else "order "
             return f"{title} ({noun}{value})"
     return title
+
+
+def state_of(run: RunJson) -> str:
+    """Return a run's state for display. The retry of a durable run is another run, which may have ended."""
+    return "retried" if run["state"] == "sent-again" and run.get("retried_as") else display_term(run["state"])
+
+
+def time_of(run: RunJson) -> str:
+    """Return when a run got its state. During an upgrade, a replica may only tell when it ended."""
+    return run.get("updated_at") or run["ended_at"]
 
 
 def event_of(run: RunJson) -> str:

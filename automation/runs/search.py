@@ -23,7 +23,7 @@ MAX_LISTED_FUNCTIONS: Final = 20
 MAX_SEARCHED_FUNCTIONS: Final = 100
 """The same for a search."""
 MAX_SEARCHED_RUNS: Final = 1000
-MAX_SEARCH_SECONDS: Final = 5.0
+MAX_SEARCH_SECONDS: Final = 10.0
 """Limits of the stored runs that a search reads for one page."""
 
 _READERS: Final = 4
@@ -55,9 +55,15 @@ class RunFilter:
         """Whether a page is simply the next runs by time."""
         return not (self.text or self.event_id or self.states or self.slowest)
 
+    def ends_before(self, cursor: str) -> bool:
+        """Whether all runs after a cursor are too old."""
+        return self.since is not None and cursor > reverse_timestamp(self.since) + _MAX_KEY_CHARACTER
+
     def matches(self, run: Run) -> bool:
         """Whether a run meets all conditions."""
-        if (self.states and run.state not in self.states) or (self.since and run.listed_at < self.since):
+        if self.states and (run.state not in self.states or run.is_superseded):
+            return False
+        if self.since and run.listed_at < self.since:
             return False
         if self.event_id not in ("", run.entry.event.id):
             return False
@@ -115,14 +121,19 @@ class RunSearch:
         # Entries after the last run that was read belong to the next page.
         keys = sorted(key for key in by_key if query.after < key < (stored_after or _MAX_KEY_CHARACTER))
         after = keys[query.limit - 1] + _MAX_KEY_CHARACTER if len(keys) > query.limit else stored_after
-        if wanted.since and after > reverse_timestamp(wanted.since) + _MAX_KEY_CHARACTER:
-            after = ""  # All further runs are older.
+        after = "" if wanted.ends_before(after) else after
         page = [by_key[key] for key in keys[: query.limit]]
-        if query.after or stored_after:  # The stored run of a failure may be on another page.
-            failed = {run.entry.run_id for run in page if not run.succeeded_first_try}
-            elsewhere = {run.id for run in self._store.find_all(failed - stored.keys())}
+        if (
+            query.after or stored_after
+        ):  # The stored run of a failure, or of its retry, may be on another page.
+            elsewhere = self._store.select_stored(query, {run.entry.run_id for run in page} - stored.keys())
             page = [run for run in page if run.entry.run_id not in elsewhere]
         return Page(runs=tuple(page), after=after, notes=invocations.notes)
+
+    def find_stored(self, query: Query, wanted: RunFilter) -> Page:
+        """Return the latest stored runs that match, which may be more than the limit."""
+        runs, after = self._read_stored(query, wanted)
+        return Page(runs=tuple(filter(wanted.matches, runs.values())), after=after)
 
     def find_invocations(self, query: Query, event_id: str) -> Page:
         """Return an event's invocations from the history, without their data."""
@@ -130,7 +141,7 @@ class RunSearch:
 
     def _read_stored(self, query: Query, wanted: RunFilter) -> tuple[dict[str, Run], str]:
         """Return stored runs by ID, and the cursor after them. A search goes on until it fills a page."""
-        is_search = bool(wanted.text or wanted.event_id)
+        is_search = bool(wanted.text or wanted.event_id or wanted.states)
         deadline = self._system.monotonic() + MAX_SEARCH_SECONDS
         runs, after, count = dict[str, Run](), query.after, 0
         for _ in range(MAX_SEARCHED_RUNS // MAX_LIMIT if is_search else 1):
@@ -142,7 +153,8 @@ class RunSearch:
                 )
             runs |= {run.id: run for run in read}
             after, count = page.after, count + sum(map(wanted.matches, read))
-            if not after or count >= query.limit or self._system.monotonic() > deadline:
+            is_done = not after or count >= query.limit or wanted.ends_before(after)
+            if is_done or self._system.monotonic() > deadline:
                 break
         return runs, after
 

@@ -6,7 +6,7 @@ import heapq
 import logging
 from collections import defaultdict
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from itertools import filterfalse, islice, takewhile
 from typing import Final
@@ -39,6 +39,7 @@ from kn_common.system import REAL, System
 
 DEFAULT_LIMIT: Final = 30
 MAX_LIMIT: Final = 100
+OLDER_RUNS: Final = "older runs from a rare source may be missing; to read all, search the runs for this ID"
 
 _THREADS: Final = 8
 _JSON: Final = "application/json"
@@ -51,7 +52,6 @@ _SAMPLE_INTERVAL: Final = datetime.timedelta(hours=1)
 _ENTRY_INODES: Final = 3
 _INDEX_KEY_INODES: Final = 5
 """On a file system, each `/` in a key is a folder."""
-_OLDER_RUNS: Final = "older runs from a rare source may be missing; to read all, search the runs for this ID"
 _LOG: Final = logging.getLogger(__name__)
 
 
@@ -206,6 +206,12 @@ class RunStore:
         """Return the runs with these IDs that are still stored."""
         return tuple(filter(None, self._threads.map(self.find, ids)))
 
+    def select_stored(self, query: Query, ids: set[str]) -> set[str]:
+        """Return those of the IDs whose runs are on any page of a query."""
+        prefix, scan = _list_prefix(query), self._scan(replace(query, after=""))
+        indexed = ids & {IndexEntry.of(prefix + name).run_id for name in scan} if ids else ids
+        return indexed | {run.id for run in self.find_all(ids - indexed if scan.cut_after else ())}
+
     def find_by_event(self, query: Query, event_id: str) -> Page:
         """Return the runs of an event, without reading all others.
 
@@ -230,7 +236,7 @@ class RunStore:
             while run.rerun_id not in runs and (retry := self.find(run.rerun_id)):
                 run = runs[retry.id] = retry
         has_read_all = not scan.cut_after and len(sample) == len(indexed)
-        return Page(runs=tuple(runs.values()), notes=() if has_read_all else (_OLDER_RUNS,))
+        return Page(runs=tuple(runs.values()), notes=() if has_read_all else (OLDER_RUNS,))
 
     def dismiss(self, ids: Iterable[str], by: str) -> int:
         """Mark the failed invocations among these runs as cancelled, and return their number."""

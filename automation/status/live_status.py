@@ -41,6 +41,7 @@ from automation.invocations.process_exits import ProcessExits
 from automation.invocations.subscribers import Subscribers
 from automation.jobs.job_runs import JobRuns
 from automation.ports import DeploymentEngine
+from automation.quotas.tenant_records import TenantRecords
 from automation.rollouts.public_addresses import PublicAddresses
 from automation.rollouts.rollout_watcher import InvocationMetrics, RolloutObserver
 from automation.runs.failure_summary import Failures
@@ -77,6 +78,7 @@ class LiveStatus:
         self,
         *,
         settings: AutomationSettings,
+        tenants: TenantRecords,
         stacks: DeploymentEngine,
         function_list: FunctionList,
         build_queue: BuildQueueReader,
@@ -98,6 +100,7 @@ class LiveStatus:
         capacity: CapacityMonitor,
     ) -> None:
         self._settings = settings
+        self._tenants = tenants
         self._stacks = stacks
         self._function_list = function_list
         self._build_queue = build_queue
@@ -148,6 +151,8 @@ class LiveStatus:
         description["url"] = self._settings.url_of(name) if state.deployment else None
         if address := public_access.public_url(state, self._settings):
             description["public_url"] = address
+        if state.suspended:
+            description["suspension"] = self.explain_suspension(function) or "the function is being resumed"
         build = description["build"]
         if build and build["status"] == BuildStatus.QUEUED and (queue := self._build_queue.read_if_limited()):
             build["queue"] = queue.position(build["job_name"])
@@ -164,6 +169,10 @@ class LiveStatus:
         if event_id and (deployment := describe_deployment(state, description, event_id)):
             description["deployment"] = deployment
         return description
+
+    def explain_suspension(self, function: FunctionId) -> str:
+        """Return why a function must not run, or an empty string. Does not block."""
+        return self._tenants.get(function.owner).explain_suspension(function)
 
     async def status(self, description: FunctionJson) -> Status:
         """Return a function's current status from its description."""
@@ -250,6 +259,7 @@ class LiveStatus:
         to_inspect += [name for name in self._crash_loops.last_exits if name in summaries]
         to_inspect += [name for name in self._capacity.shortages if name in summaries]
         to_inspect += [name for name, summary in summaries.items() if summary["phase"] in _IN_PROGRESS_PHASES]
+        to_inspect += [name for name in summaries if self.explain_suspension(name)]
         await asyncio.gather(*map(inspect, islice(dict.fromkeys(to_inspect), MAX_INSPECTED)))
         for name, problem in (await self._find_address_problems(summaries)).items():
             if problem:
@@ -309,6 +319,11 @@ class LiveStatus:
         ordered = self._subscribers.ordered
         backlogs = await self._backlogs.observe_blocked() if ordered else {}
         return {function: backlogs[function.name] for function in ordered if function.name in backlogs}
+
+    @property
+    def suspended_ordered(self) -> Sequence[FunctionId]:
+        """The ordered functions that must not run. Their events wait in a queue instead of being held."""
+        return sorted(filter(self.explain_suspension, self._subscribers.ordered))
 
     async def find_unready_triggers(self) -> list[DeliveryProblem]:
         """Return what is wrong with each of the platform's own Triggers that is missing or not ready."""

@@ -1,6 +1,8 @@
 """Keeps the accepted events of suspended functions, and publishes them again afterwards.
 
-    runs/held/{tenant}/{function}/{time}_{unique ID}.env-{hash}    a JSON line with the headers, and the body
+    runs/held/{tenant}/{function}/{time}_{hash of the event's ID}_{unique ID}.env-{hash}
+
+An object has a JSON line with the headers, and the body.
 
 A Trigger cannot be paused, and loses its queue when it is deleted. In both delivery modes, the events of a
 suspended function therefore go to the control plane, as those of a durable function do. With Triggers, a
@@ -15,14 +17,14 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 from itertools import dropwhile, filterfalse, islice, takewhile
-from typing import Final
+from typing import Final, NamedTuple, Self
 
 from automation.concurrency.listings import TenantKeys, first_keys_per_folder, tenant_prefixes
 from automation.dead_letters.model import add_failure_attributes, failure_attributes
 from automation.dead_letters.outcomes import build_undelivered_outcome
 from automation.dependencies import Dependencies
 from automation.events.http_binding import PREFIX, TRACE
-from automation.events.http_event import parse_http_event
+from automation.events.http_event import parse_http_event, structured_attributes
 from automation.events.model import FunctionId
 from automation.functions.backlog import Backlog
 from automation.outbox.cloudevents import Message
@@ -47,6 +49,20 @@ _RELEASE_MARGIN: Final = _EXPIRY_MARGIN + datetime.timedelta(minutes=5)
 _TIME_FORMAT: Final = "%Y%m%dT%H%M%S.%f"
 _KEY: Final = re.compile(rf"{FOLDER}[^/]+/[^/]+/[0-9]{{8}}T[0-9]{{6}}\.[0-9]{{6}}_[^/]+")
 _EXPIRED: Final = "the event expired while its function was paused or its tenant was stopped"
+
+
+class HeldKey(NamedTuple):
+    """What a key tells of its event."""
+
+    at: datetime.datetime
+    id_digest: str
+    """Empty if an earlier release has written the key."""
+
+    @classmethod
+    def parse(cls, key: str) -> Self:
+        """Parse a key of `HeldEvents.list_keys`."""
+        time, _, rest = key.rpartition("/")[2].partition("_")
+        return cls(datetime.datetime.fromisoformat(time + "Z"), rest.rpartition("_")[0])
 
 
 class HeldEvents:
@@ -77,7 +93,8 @@ class HeldEvents:
         }
         stored, deps = json.dumps(kept).encode() + b"\n" + body, self._deps
         if has_room := self._budget.spend(function, compute_cost(len(stored), 1)):
-            key = f"{FOLDER}{function}/{deps.clock():{_TIME_FORMAT}}_{deps.system.uuid().hex}"
+            event_id = restore_attributes(parse_http_event(kept.items(), body).attributes).get("id", "")
+            key = f"{_start_key(function, deps.clock())}_{digest_id(event_id)}_{deps.system.uuid().hex}"
             deps.objects.put(key + deps.ownership.key_suffix, stored, "application/octet-stream")
         return has_room
 
@@ -97,7 +114,12 @@ class HeldEvents:
             for key in first_keys_per_folder(self._deps.objects, prefix, 1)
             if key.removeprefix(FOLDER).count("/") == 2
         )
-        return [function for function in functions if any(self._list_keys(function))]
+        return [function for function in functions if any(self.list_keys(function))]
+
+    def list_keys(self, function: FunctionId, since: datetime.datetime | None = None) -> Iterator[str]:
+        """Yield a function's events, without those of another environment that shares the bucket."""
+        keys = self._deps.objects.keys(f"{FOLDER}{function}/", _start_key(function, since) if since else "")
+        yield from filterfalse(self._deps.ownership.is_foreign, filter(_KEY.fullmatch, keys))
 
     def read_backlog(self, function: FunctionId) -> Backlog:
         """Return the recent number and age of a function's events. An active function costs no request."""
@@ -109,19 +131,19 @@ class HeldEvents:
     def release(self, function: FunctionId, limit: int) -> int:
         """Publish a function's oldest events, and return their number. Raises BacklogFull."""
         self._deps.triggers.require_ready(function)
-        keys = dropwhile(partial(self._ends_within, _RELEASE_MARGIN), self._list_keys(function))
+        keys = dropwhile(partial(self._ends_within, _RELEASE_MARGIN), self.list_keys(function))
         return self._remove(function, partial(self._publish, function), islice(keys, limit))
 
     def discard(self, function: FunctionId, limit: int | None = None) -> int:
         """Delete a function's events, and return their number."""
-        return self._remove(function, self._deps.objects.delete, islice(self._list_keys(function), limit))
+        return self._remove(function, self._deps.objects.delete, islice(self.list_keys(function), limit))
 
     def expire(self, function: FunctionId, limit: int, has_room: Callable[[], bool]) -> int:
         """Give expired events their outcome, and return their number.
 
         `has_room` says whether they may become dead letters.
         """
-        oldest = islice(self._list_keys(function), limit)
+        oldest = islice(self.list_keys(function), limit)
         if not (keys := list(takewhile(partial(self._ends_within, _EXPIRY_MARGIN), oldest))):
             return 0
         if (state := self._deps.state(function)).is_gone:
@@ -131,13 +153,13 @@ class HeldEvents:
     def _ends_within(self, margin: datetime.timedelta, key: str) -> bool:
         """Return whether an event's retention ends within this time."""
         retention = datetime.timedelta(days=self._deps.settings.storage.context_days)
-        return _parse_time(key) + retention < self._deps.clock() + margin
+        return HeldKey.parse(key).at + retention < self._deps.clock() + margin
 
     def _count(self, function: FunctionId) -> Backlog:
-        keys = list(islice(self._list_keys(function), MAX_COUNTED))
+        keys = list(islice(self.list_keys(function), MAX_COUNTED))
         return Backlog(
             events=len(keys),
-            age_seconds=max(0.0, (self._deps.clock() - _parse_time(keys[0])).total_seconds())
+            age_seconds=max(0.0, (self._deps.clock() - HeldKey.parse(keys[0]).at).total_seconds())
             if keys
             else None,
             error=f"only {MAX_COUNTED:,} held events are counted" if len(keys) == MAX_COUNTED else None,
@@ -149,11 +171,6 @@ class HeldEvents:
                 return len(list(pool.map(remove, keys)))
         finally:
             self._backlogs.discard(function)
-
-    def _list_keys(self, function: FunctionId) -> Iterator[str]:
-        """Yield a function's events, without those of another environment that shares the bucket."""
-        keys = filter(_KEY.fullmatch, self._deps.objects.keys(f"{FOLDER}{function}/"))
-        return filterfalse(self._deps.ownership.is_foreign, keys)
 
     def _publish(self, function: FunctionId, key: str) -> None:
         deps = self._deps
@@ -202,5 +219,15 @@ class HeldEvents:
         return False
 
 
-def _parse_time(key: str) -> datetime.datetime:
-    return datetime.datetime.fromisoformat(key.rpartition("/")[2].partition("_")[0] + "Z")
+def restore_attributes(attributes: Mapping[str, str]) -> Mapping[str, str]:
+    """Return the attributes that the sender has set. A start event carries them in one of its own."""
+    return structured_attributes(attributes.get("invocation", "").encode()) or attributes
+
+
+def digest_id(event_id: str) -> str:
+    """Return the part of a key that stands for the sender's ID."""
+    return naming.digest(event_id, digits=32)
+
+
+def _start_key(function: FunctionId, at: datetime.datetime) -> str:
+    return f"{FOLDER}{function}/{at:{_TIME_FORMAT}}"

@@ -282,9 +282,10 @@ def function_of(stack: str) -> str:
 def stack_prefix(third_party_id: str) -> str:
     """Return the name prefix of a tenant's stacks.
 
-    Other tenants' stacks may have it too. An empty ID matches all stacks.
+    Other tenants' stacks may have it too. An empty ID matches all stacks. A scope may name production.
     """
-    return "fn-" + (sanitize(third_party_id, _MAX_TENANT_PART_LENGTH) if third_party_id else "")
+    tenant_id = stages.join_tenant(*stages.split_tenant(third_party_id))
+    return "fn-" + (sanitize(tenant_id, _MAX_TENANT_PART_LENGTH) if tenant_id else "")
 
 
 def secret_prefix(third_party_id: str) -> str:

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from automation.api_types.runs import EventStatusJson, RunDetailsJson, RunJson, RunListJson, TraceJson
 from automation.functions import texts
+from automation.runs import run_texts
 from components.naming import stages
 from kn_lambda.api.client import Service
 from kn_lambda.api.connection import connect_service
@@ -63,12 +64,16 @@ def list_runs(args: Namespace, output: Output) -> None:
             RunListJson, "/runs", limit, **selection, correlation_id=args.correlation, **filters
         )
         first_page = next(pages)
-        runs = islice((run for page in chain([first_page], pages) for run in page["runs"]), max(limit, 0))
-        matching = list(islice((run for run in runs if args.state in ("", run["state"])), max(args.limit, 0)))
+        runs = (run for page in chain([first_page], pages) for run in page["runs"])
+        selected = (run for run in islice(runs, max(limit, 0)) if args.state in ("", run["state"]))
+        matching = list(islice(selected, max(args.limit, 0)))
+        has_unsearched = 0 < len(matching) < args.limit and next(runs, None)
     (_print_invocations if filters else _print_runs)(matching, output)
     if dropped := first_page.get("dropped_records"):
         output.info(f"  this list is incomplete; invocation records dropped in the last 24 hours: {dropped}")
         output.info("  records are dropped under overload, and above the storage limit `tenantLogsMib`")
+    if has_unsearched:
+        output.info(f"  this list is incomplete: only the last {limit} runs were searched; raise --limit")
     for note in first_page.get("notes", ()):
         output.info(f"  this list is incomplete: {note}")
     suffix = f" with correlation ID {args.correlation}" if args.correlation else ""
@@ -105,10 +110,10 @@ def _print_invocations(runs: Sequence[RunJson], output: Output) -> None:
             run["id"][:RUN_CHARACTERS],
             name_of(run),
             run["revision"],
-            output.age(run["ended_at"]),
+            output.age(run_texts.time_of(run)),
             format_duration(run),
             format_cold_start(run),
-            texts.display_term(run["state"]),
+            run_texts.state_of(run),
             summarize_invocation(run),
         )
         for run in runs
@@ -124,9 +129,9 @@ def _print_runs(runs: Sequence[RunJson], output: Output) -> None:
             name_of(run),
             texts.display_term(run["kind"]),
             run["revision"],
-            output.age(run["ended_at"]),
+            output.age(run_texts.time_of(run)),
             run["attempts"],
-            texts.display_term(run["state"]),
+            run_texts.state_of(run),
             error_location(run),
             status_message(run) + format_similar_failures(run),
         )

@@ -53,5 +53,5 @@ def _build_row(delivery: DeliveryJson, output: Output) -> tuple[object, ...]:
         (delivery["run_id"] or "")[:RUN_CHARACTERS],
         (delivery["dead_letter"] or "")[:12],
         frame and f"{frame['file']}:{frame['line']}",
-        error and first_line(error["message"]),
+        "; ".join(filter(None, (error and first_line(error["message"]), delivery.get("note")))),
     )

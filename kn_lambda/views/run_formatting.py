@@ -195,7 +195,7 @@ def _format_trace(trace: TraceJson) -> Iterator[str]:
             f"+{time_texts.format_duration(run['offset_ms'] / 1000)}",
             format_duration(run),
             run["attempts"],
-            texts.display_term(run["state"]),
+            run_texts.state_of(run),
             "  ".join(
                 filter(
                     None, (run_texts.trigger_of(run), status_message(run) if run["state"] == "failed" else "")

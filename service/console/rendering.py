@@ -157,6 +157,7 @@ _ENVIRONMENT.filters.update(
     numbered=diff_lines.number_lines,
     runtime=format_runtime,
     run_title=run_texts.title_of,
+    run_state=run_texts.state_of,
     run_event=run_texts.event_of,
     run_start=start_texts.describe_start,
     start_wait=start_texts.format_wait,

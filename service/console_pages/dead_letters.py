@@ -10,7 +10,7 @@ import re
 import time
 import urllib.parse
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -24,11 +24,13 @@ from automation.dead_letters.stores import DeadLetterQueue
 from automation.dead_letters.views import CAUSES
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
 from automation.events.function_ids import NAME
-from automation.runs.record import CALL, FAILED
+from automation.runs.record import CALL, FAILED, Run
 from automation.runs.run_texts import with_subject
-from automation.runs.store import MAX_LIMIT, Query
+from automation.runs.search import RunFilter
+from automation.runs.store import Page, Query
 from service.auth.sessions import SCHEME
 from service.console.scope import format_url
+from service.console_pages.filters import list_function_names
 from service.console_pages.responses import Console, redirect_to
 from service.http.errors import AccessDenied, NotFound
 from service.routes.routing import Endpoint
@@ -108,18 +110,26 @@ def endpoints(console: Console) -> list[Endpoint]:
         }
         return console.page(request, template, place="failed", **common, **values)
 
-    async def failed_runs(request: Request) -> list[RunJson]:
-        scope, name = request.state.scope, _parse_search(request).get("parser_id", "")
-        tenant = scope.tenant_id if name else scope.as_filter(request.state.holder.tenant)
-        query = Query(third_party_id=tenant, parser_id=name, limit=MAX_LIMIT)
-        run_page = await console.run_api.runs.list(query)
-        failed = [run for run in run_page.runs if run.state == FAILED]
-        return [run.as_json() for run in console.data_access(request).runs(failed)]
+    async def find_failed_runs(request: Request) -> Page:
+        scope, holder, wanted = request.state.scope, request.state.holder, _parse_search(request)
+        name, text = wanted.get("parser_id", ""), wanted.get("text", "")
+        tenant = scope.tenant_id if name else scope.as_filter(holder.tenant)
+        query = Query(third_party_id=tenant, parser_id=name, limit=PAGE_SIZE + 1)
+        run_filter = RunFilter(with_data=holder.sees_data, text=text, states=frozenset({FAILED}))
+        return await console.readers.call(console.run_api.run_search.find_stored, query, run_filter)
+
+    async def build_rows(request: Request, runs: Sequence[Run], letters: Sequence[Json]) -> list[FailureRow]:
+        """Return the rows of runs and dead letters. The run of a dead letter need not be among the runs."""
+        missing = set(filter(None, map(display.run_of, letters))) - {run.id for run in runs}
+        failed = [
+            run for run in (*runs, *await console.run_api.runs.find_all(missing)) if run.state == FAILED
+        ]
+        return merge_rows((run.as_json() for run in console.data_access(request).runs(failed)), letters)
 
     async def list_failures(request: Request) -> Response:
         if request.query_params.get("cause"):
             return await list_by_cause(request)
-        runs, problem = await failed_runs(request), None
+        failed, problem = await find_failed_runs(request), None
         pages: dict[DeadLetterQueue, Json] = {}
         try:
             for queue in DeadLetterQueue if console.letters.is_enabled else ():
@@ -127,17 +137,17 @@ def endpoints(console: Console) -> list[Endpoint]:
         except PlatformError as error:  # Failed invocations are still shown without their dead letters.
             problem = error
         letters = [letter for queue_page in pages.values() for letter in queue_page["letters"]]
-        rows = sorted(merge_rows(runs, letters), key=lambda row: row.at, reverse=True)
-        if "text" in _parse_search(request):
-            rows = [row for row in rows if row.letter]
+        latest = sorted(letters, key=lambda letter: letter["kept_at"] or "", reverse=True)[: PAGE_SIZE + 1]
+        rows = sorted(await build_rows(request, failed.runs, latest), key=lambda row: row.at, reverse=True)
         return page(
             request,
             "failed",
             error=problem,
             problem=problem and problem.message,
             rows=rows[:PAGE_SIZE],
-            functions=_list_functions(request, rows),
+            functions=await _list_functions(console, request, letters),
             more=len(rows) > PAGE_SIZE,
+            has_older_runs=bool(failed.after),
             causes=Counter((letter["place"], letter["cause"]) for letter in letters).most_common(),
             complete=all(queue_page["complete"] and not queue_page["next"] for queue_page in pages.values()),
         )
@@ -146,7 +156,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         query = request.query_params
         queue, (_, cause), after = _selected_queue(query), _parse_filter(query), query.get("after", "")
         result = await _fetch_dead_letters(console, request, queue, {"cause": cause}, after=after)
-        rows = [row for row in merge_rows(await failed_runs(request), result["letters"]) if row.letter]
+        rows = await build_rows(request, (), result["letters"])
         return page(
             request,
             "dead_letters_of_cause",
@@ -155,7 +165,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             found=result,
             rows=rows,
             after=after,
-            functions=_list_functions(request, rows),
+            functions=await _list_functions(console, request, result["letters"]),
         )
 
     async def show(request: Request) -> Response:
@@ -250,9 +260,12 @@ def _parse_search(request: Request) -> dict[str, str]:
     return {name: text for name, text in values.items() if text}
 
 
-def _list_functions(request: Request, rows: Iterable[FailureRow]) -> list[tuple[str, str]]:
-    """Return the choices of the function filter."""
-    names = {row.run["parser_id"] if row.run else _name_owner(row.letter or {})[1] for row in rows}
+async def _list_functions(
+    console: Console, request: Request, letters: Iterable[Json]
+) -> list[tuple[str, str]]:
+    """Return the choices of the function filter. Dead letters can outlive their function."""
+    names = await list_function_names(console, request.state.scope.tenant_id)
+    names |= {_name_owner(letter)[1] for letter in letters}
     return [(name, name) for name in sorted({*names, _parse_search(request).get("parser_id", "")}) if name]
 
 

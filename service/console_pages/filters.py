@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping
 from automation.errors import InvalidEvent
 from automation.events.string_formats import Syntax
 from service.console.times import PERIODS
+from service.console_pages.responses import Console
 from service.rest.parameters import parameter_errors
 
 
@@ -15,6 +16,12 @@ def parse_choice(parameters: Mapping[str, str], name: str, choices: Collection[s
     if value and (problems := parameter_errors(name, value, {name: syntax})):
         raise InvalidEvent(problems[0])
     return value
+
+
+async def list_function_names(console: Console, tenant_id: str) -> set[str]:
+    """Return the functions that a stage's filter offers. Raises PlatformError."""
+    stages = await console.plan_api.stages.list_stages(tenant_id, skip_unreadable=True) if tenant_id else {}
+    return {function.parser_id for function in stages[tenant_id].functions} if tenant_id in stages else set()
 
 
 def parse_since(parameters: Mapping[str, str]) -> datetime.datetime | None:

@@ -171,7 +171,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             limit=query.limit if "limit" in parameters else PAGE_SIZE,
         )
         parameters[PARAMETER] = scope.tenant_id or ALL
-        conditions = await console.conditions(scope.tenant_id or query.third_party_id)
+        conditions = await console.conditions(query.third_party_id, scope.tenant_id)
         has_overview = scope and own and not (query.text or query.phase or after)
         response = console.page(
             request,
@@ -181,7 +181,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             found=groups,
             conditions=conditions,
             other_conditions=[
-                each for each in await console.conditions(query.third_party_id) if each not in conditions
+                each for each in await console.conditions(query.third_party_id, "") if each not in conditions
             ],
             other_stages=_count_problems_in_other_stages(summaries, scope),
             overview=_describe_stage(console, scope, own, day) if has_overview else None,

@@ -21,7 +21,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             "platform",
             place="platform",
             dependencies=await console.health.recent_states(),
-            conditions=await console.conditions(request.state.holder.tenant),
+            conditions=await console.conditions(request.state.holder.tenant, ""),
             draining=console.health.draining,
             since=console.health.since.isoformat(),
             version=VERSION,

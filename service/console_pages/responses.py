@@ -161,8 +161,8 @@ class Console(ServiceDependencies):
     find_trace: FindTrace
     require_statistics: Callable[[], InvocationStatistics]
     """Raises DependencyUnavailable if there are no invocation metrics."""
-    conditions: Callable[[str], Awaitable[Sequence[Condition]]]
-    """Returns the environment's conditions that a tenant may see. An empty string means all of them."""
+    conditions: Callable[[str, str], Awaitable[Sequence[Condition]]]
+    """See `EnvironmentStatus.conditions`."""
 
     @property
     def sign_out(self) -> str:

@@ -39,19 +39,20 @@ from automation.runs.record import (
 )
 from automation.runs.run_texts import with_subject
 from automation.runs.search import MAX_LISTED_FUNCTIONS, RunFilter
-from automation.runs.store import Query
+from automation.runs.store import OLDER_RUNS, Query
 from service.clients.dead_letter_client import find_dead_letter
 from service.console.advice import omit_asides
 from service.console.run_steps import Timeline, tree
 from service.console.scope import Scope
+from service.console.times import PERIODS
 from service.console_pages import dead_letters
-from service.console_pages.filters import parse_choice, parse_since
+from service.console_pages.filters import list_function_names, parse_choice, parse_since
 from service.console_pages.function_heading import load_heading
 from service.console_pages.function_log import MAX_SHOWN_LINES, LogLine, severity_of, to_log_line
 from service.console_pages.responses import Console, is_navigation, page_after, redirect_to, without_empty
 from service.console_pages.source_excerpts import failed_lines, step_lines
 from service.http.errors import NotFound
-from service.rest.event_status import describe_event
+from service.rest.event_status import SET_SINCE, describe_event
 from service.rest.parameters import function_from_path, validate_paged
 from service.rest.retries import retry_run
 from service.rest.runs import (
@@ -96,12 +97,16 @@ def endpoints(console: Console) -> list[Endpoint]:
         query, run_filter = _parse_query(request, parameters)
         page = await read_run_page(api, query, run_filter, request)
         context = await _load_list_context(console, request)
-        event_id = "" if query.after else filters.get("text", "").strip()
+        is_exhausted = not (page.runs or page.after)
+        event_id = filters.get("text", "").strip() if is_exhausted or not query.after else ""
+        since = int(PERIODS[filters["since"]][1]) if "since" in filters else 0
         functions = FunctionFilter(third_party_id=query.third_party_id, parser_id=query.parser_id)
-        event = await describe_event(api, request, functions, event_id) if event_id else None
+        event = await describe_event(api, request, functions, event_id, since) if event_id else None
         # The text is probably no event's ID if only other fields contain it.
-        is_event = event and (event["functions"] or event["dead_letters"] or not (page.runs or page.after))
-        return console.page(
+        is_event = event and (event["functions"] or event["dead_letters"] or is_exhausted)
+        following = page.after and page_after(request.url.path, filters, page.after)
+        continues = following and not (page.runs or is_event)
+        response = console.page(
             request,
             "runs",
             **context,
@@ -110,13 +115,19 @@ def endpoints(console: Console) -> list[Endpoint]:
             wanted=filters,
             notes=page.notes,
             event=event if is_event else None,
+            event_notes=_adapt_notes(event["notes"]) if event else (),
             letter_url=dead_letters.page_url,
             to_log_lines=_to_log_lines,
             has_invocations=run_filter is not None,
             dropped=page.dropped_records,
             first=query.after and page_after(request.url.path, filters, ""),
-            following=page.after and page_after(request.url.path, filters, page.after),
+            following=following,
+            continues=continues,
+            is_short=following and run_filter and not run_filter.takes_newest and len(page.runs) < PAGE_SIZE,
         )
+        if continues:  # A request has a time limit, and browsers follow only a few redirects.
+            response.headers["refresh"] = f"0; url={request.state.scope.keep(following)}"
+        return response
 
     async def show(request: Request) -> Response:
         return await page(request, await get_requested_run(api, request))
@@ -287,11 +298,14 @@ async def _load_list_context(console: Console, request: Request) -> dict[str, An
             return await load_heading(console, request)
         except NotFound:  # Runs outlive their function.
             return {"name": str(function_from_path(request)), "found": None, "functions": ()}
-    tenant_id, stage = request.state.scope.tenant_id, None
-    if tenant_id and is_navigation(request):
-        stage = (await console.plan_api.stages.list_stages(tenant_id, skip_unreadable=True)).get(tenant_id)
-    names = sorted(function.parser_id for function in stage.functions) if stage else []
+    tenant_id = request.state.scope.tenant_id if is_navigation(request) else ""
+    names = sorted(await list_function_names(console, tenant_id))
     return {"place": "runs", "name": "", "found": None, "functions": [(name, name) for name in names]}
+
+
+def _adapt_notes(notes: Iterable[str]) -> list[str]:
+    """Return the notes on an event for the page that searches the runs, and has a time filter."""
+    return [note.replace(SET_SINCE, "choose a period under Time") for note in notes if note != OLDER_RUNS]
 
 
 def _parse_input(text: str) -> Any:

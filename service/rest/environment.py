@@ -22,6 +22,7 @@ from automation.functions.isolation_status import OFF, UNKNOWN
 from automation.functions.lost_outcomes import LostOutcomes
 from automation.functions.missed_work import DeadLetterReport
 from automation.functions.trigger_status import DeliveryProblem
+from automation.functions.waiting_outcomes import failing_callback_conditions
 from automation.outbox.cloudevents import probe_event
 from automation.outbox.sinks import EventRejected, EventSink
 from automation.periodic.task_failures import SharedTaskFailures
@@ -96,9 +97,13 @@ class EnvironmentStatus:
         self._checked_at = -math.inf
         self._running_check: asyncio.Task[None] | None = None
 
-    async def conditions(self, tenant: str = "") -> tuple[Condition, ...]:
-        """Return the environment's conditions, most severe first. With a tenant, omit those of others."""
-        return environment_conditions(await self.observe(tenant))
+    async def conditions(self, reader_scope: str, tenant_id: str) -> tuple[Condition, ...]:
+        """Return the conditions that a reader may see. With a tenant ID, omit those of other stages."""
+        conditions = environment_conditions(await self.observe(tenant_id or reader_scope))
+        if reader_scope or not tenant_id:
+            return conditions
+        callbacks = failing_callback_conditions(stages.owner_of(tenant_id), self._latest.waiting_outcomes)
+        return (*callbacks, *conditions)
 
     async def observe(self, tenant: str = "") -> EnvironmentObservations:
         """Return the result of a recent check. With a tenant, omit the functions of others."""

@@ -36,7 +36,9 @@ from automation.runs.record import DURABLE, JOB, RUNNING, Run, payload_of
 from automation.runs.redaction import redact_journal, redact_lines
 from automation.runs.search import RunFilter, RunSearch
 from automation.runs.store import DEFAULT_LIMIT, MAX_LIMIT, Page, Query, Runs
+from automation.status.backlogs import Backlogs
 from automation.status.live_status import LiveStatus
+from automation.tenants.held_event_search import HeldEventSearch
 from service.auth.sessions import SCHEME
 from service.auth.token_creators import UNNAMED
 from service.clients import dead_letter_client
@@ -80,6 +82,8 @@ class RunDependencies(ServiceDependencies):
     records: RecordReceiver
     invocation_history: InvocationHistory
     run_search: RunSearch
+    held_search: HeldEventSearch
+    backlogs: Backlogs
     durable_runs: DurableRuns
     job_runs: JobRuns
     function_logs: FunctionLogs

@@ -36,6 +36,8 @@ class Chain:
         self.environment = None
         self.expected, self.outcomes = {}, defaultdict(list)
         self.failing_methods, self.refused_requests = set(), 0
+        self.refused_tenants = set()
+        """Those whose outcomes get 503."""
         self._numbers = itertools.count()
 
     async def deploy(self, tenant, code=PARSER, **spec):
@@ -113,6 +115,8 @@ async def start_chain(rabbit, folder, monkeypatch, **options):
 
     async def receive(_, request):
         outcome = json.loads(await request.content.read())
+        if outcome["tenant"] in chain.refused_tenants:
+            return web.Response(status=503)
         chain.outcomes[outcome["tenant"], outcome["event"]["id"]].append(outcome)
         return web.Response(status=204)
 

@@ -96,3 +96,14 @@ async def start_waiting_run(client, id="order-7"):
 async def wait_for_state(client, run, state):
     """Return a run as soon as it is in a state."""
     return await eventually_async(lambda: client.json(f"/runs/{run}"), until=lambda it: it["state"] == state)
+
+
+async def fail_and_retry(client, handler):
+    """Return the ids of a run that has failed in its last step, and of its successful retry."""
+    handler.bank, first = "", await start_waiting_run(client)
+    await client.post(f"/runs/{first}/answer", json={"result": True})
+    await wait_for_state(client, first, "failed")
+    handler.bank = "paid"
+    second = (await client.post(f"/runs/{first}/retry?from=3pay")).json()["run_id"]
+    await wait_for_state(client, second, "succeeded")
+    return first, second

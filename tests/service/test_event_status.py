@@ -14,9 +14,11 @@ from starlette.responses import Response
 from automation.dead_letters import local_folder
 from automation.dead_letters.causes import OVERFLOW_RESPONSE
 from automation.events.model import FunctionId
+from automation.functions.waiting_outcomes import TenantOutcomes, WaitingOutcomes
 from automation.invocations.start_events import start_event_id
 from automation.logs.lines import SECOND, PodLine
 from automation.runs import search
+from automation.runs.invocation_records import InvocationRecord
 from automation.runs.record import (
     CANCELLED,
     REQUESTED,
@@ -25,12 +27,14 @@ from automation.runs.record import (
     SUCCEEDED,
     Entry,
     TriggeringEvent,
+    milliseconds,
     rerun_source,
 )
 from components.manifests.function import START_EVENT, start_source
 from tests.automation.tables import cases
+from tests.service.console_helpers import page_text
 from tests.service.dead_letter_helpers import running_dead_letter_service
-from tests.service.durable_helpers import deploy_refunds, start_waiting_run, wait_for_state
+from tests.service.durable_helpers import deploy_refunds, fail_and_retry, start_waiting_run, wait_for_state
 from tests.service.rest_harness import TOKEN
 from tests.service.shop_harness import PRICES, STACK, WORKS, ShopHarness
 from tests.service.tenant_harness import ACME, HELLO, TOKEN_FILE, client_for
@@ -210,20 +214,20 @@ async def test_run_is_not_denied_while_dead_letters_cannot_be_read(world, client
 
 
 async def test_all_retries_of_an_old_durable_run_are_found(world, client):
-    at, source, runs = datetime.datetime.now(datetime.UTC) - datetime.timedelta(hours=1), "shop", set()
+    at, source = datetime.datetime.now(datetime.UTC) - datetime.timedelta(hours=1), "shop"
     for number in range(3):
         event = TriggeringEvent(id="old", source=source, type="order.created")
         entry = Entry(kind=STARTED, function=PRICES, event=event, at=at, is_durable=True)
         world.parts.runs.add(
             [entry, replace(entry, kind=CANCELLED, at=at + datetime.timedelta(seconds=number + 1))]
         )
-        source, runs = rerun_source(source, entry.run_id), {*runs, entry.run_id}
+        source = rerun_source(source, entry.run_id)
     for order in range(110):
         world.fail_call(PRICES, order, revision=1, minutes_ago=1, kept=False)
 
-    assert {
-        run["run_id"] for run in (await ask(client, "/event-status", event_id="old"))["functions"]
-    } == runs
+    (found,) = (await ask(client, "/event-status", event_id="old"))["functions"]
+
+    assert (found["run_id"], found["attempts"]) == (entry.run_id, 3)
 
 
 async def test_overflow_is_waiting_and_a_later_success_wins(world, client, monkeypatch):
@@ -252,7 +256,7 @@ async def test_retried_durable_run_keeps_its_event(world, client):
 
     runs = (await ask(client, "/event-status", third_party_id="shop", event_id="order-7"))["functions"]
 
-    assert {(run["run_id"], run["state"]) for run in runs} == {(first, "cancelled"), (second, "waiting")}
+    assert [(run["run_id"], run["state"]) for run in runs] == [(second, "waiting")]
     assert {(run["event"]["id"], run["event"]["source"]) for run in runs} == {("order-7", "shop")}
     assert (await ask(client, "/runs", text='"order": 7'))["count"] == 2
     assert (await ask(client_for(world, READER), "/runs", text='"order": 7'))["count"] == 0
@@ -409,3 +413,99 @@ async def test_runs_show_looks_beyond_the_default_tenant_and_takes_a_short_uuid(
     assert "shop/prices" in (await kn("runs", "show", event_id))[1]
     assert event_id in (await kn("runs", "show", event_id[:8]))[1]
     assert "no record" in (await kn("runs", "show", event_id, "--tenant", "acme"))[1]
+
+
+async def test_successful_retry_of_a_durable_run_is_the_only_answer(world, client, terminal):
+    first, second = await fail_and_retry(client, await deploy_refunds(world))
+
+    (found,) = (await ask(client, "/event-status", event_id="order-7"))["functions"]
+
+    assert (found["run_id"], found["state"], found["attempts"], found["error"]) == (
+        second,
+        "succeeded",
+        2,
+        None,
+    )
+    listed = (await (await terminal(world))("runs", "ls", "shop/refunds"))[1]
+    assert ("retried" in listed, "retrying" in listed) == (True, False)
+    assert first not in (await client.get("/console/runs?status=open")).text
+
+
+async def test_retried_event_is_listed_once_across_pages(world, client):
+    for order in range(4):
+        run = world.parts.runs.find(world.fail_call(PRICES, order, 1, minutes_ago=20 + order, kept=False))
+    success = replace(run.entry, kind=SUCCEEDED, at=world.clock.ago(minutes=1))
+    world.parts.runs.add([success])
+    record = InvocationRecord(at=milliseconds(success.at), ms=9, event=success.event, revision=1)
+    world.parts.invocation_history.append(world.parts.state(PRICES), [record])
+    listed, query = [], {"all": "true", "limit": 2}
+
+    while query:
+        page = await ask(client, "/runs", **query)
+        listed += [(run["event"]["id"], run["state"]) for run in page["runs"]]
+        query = page["continue"] and {**query, "continue": page["continue"]}
+
+    assert listed == [("e-0", "failed"), ("e-1", "failed"), ("e-2", "failed"), ("e-3", "succeeded")]
+
+
+async def test_discarded_run_has_the_time_of_its_discard(world, client):
+    run = world.fail_call(PRICES, 1, revision=1, minutes_ago=24)
+    await client.post(f"/runs/{run}/cancel")
+
+    (found,) = (await ask(client, "/event-status", event_id="e-1"))["functions"]
+
+    assert datetime.datetime.fromisoformat(found["ended_at"]) > world.clock.ago(minutes=1)
+    text = page_text(await client.get("/console/runs"))
+    assert ("cancelled" in text, "24 min" in text) == (True, False)
+
+
+@cases(PRICES, STAGED)
+async def test_stage_has_its_log_lines_without_pods(function, world, client):
+    log_invocation(world, function, "e-1", "printed before the pod ended", error="no", correlation_id="c-1")
+    run = world.fail_call(function, 1, revision=1, minutes_ago=0, correlation_id="c-1")
+
+    page = await client.get(
+        "/console/runs", params={"text": "e-1", "third_party_id": function.third_party_id}
+    )
+
+    for each in (page, await client.get(f"/console/runs/{run}/way")):
+        assert "printed before the pod ended" in each.text
+
+
+async def test_list_by_state_says_where_it_has_stopped(world, terminal, monkeypatch):
+    runs = [world.fail_call(PRICES, order, 1, minutes_ago=order + 1) for order in range(3)]
+    world.parts.runs.dismiss(runs[1:2], "")
+    monkeypatch.setattr("kn_lambda.commands.runs._MAX_SEARCHED", 2)
+
+    _, output, hints = await (await terminal(world))("runs", "ls", "-A", "--state", "failed", "--limit", "2")
+
+    assert (runs[0][:8] in output, "only the last 2 runs were searched" in hints) == (True, True)
+
+
+async def test_console_advises_only_its_own_controls(world, client):
+    log_invocation(world, LABELS, "old", "long ago", seconds_ago=7200)
+    for order in range(31):
+        world.fail_call(PRICES, order, revision=1, minutes_ago=1, kept=False)
+
+    text = page_text(await client.get("/console/runs?text=old"))
+
+    assert ("choose a period" in text, "since" in text, "search the runs" in text) == (True, False, False)
+    assert "long ago" in (await client.get("/console/runs?text=old&since=24h")).text
+
+
+async def test_answer_tells_of_the_waiting_outcomes_of_its_own_tenant(world, client):
+    outcomes = {"shop": TenantOutcomes(count=3, size_bytes=100, age_seconds=90, error="the receiver's text")}
+    world.automation.stored_callbacks.waiting = WaitingOutcomes(100, outcomes)
+    for function in (STAGED, HELLO):
+        log_invocation(world, function, "e-1", "printed")
+
+    hello, staged = (await ask(client, "/event-status", event_id="e-1"))["functions"]
+
+    assert (hello["note"], "outcome may not have arrived" in staged["note"]) == (None, True)
+    for token, is_told in ((TOKEN, True), (ACME, False)):
+        unknown = await ask(client_for(world, token), "/event-status", event_id="e-2")
+        assert ("waiting for shop: too many outcomes" in str(unknown["notes"])) == is_told
+    own, other = [(await client.get(f"/console?third_party_id={name}")).text for name in ("shop", "acme")]
+    title = "Callbacks of tenant shop are failing"
+    assert (own.count(title), title in own.partition("Outside this stage")[0]) == (1, True)
+    assert title in other.partition("Outside this stage")[2]

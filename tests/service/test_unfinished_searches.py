@@ -13,7 +13,7 @@ from automation.errors import DependencyUnavailable
 from service.dead_letters import app
 from tests.automation.tables import cases
 from tests.service.clients import error_text
-from tests.service.console_helpers import page_text, signed_in
+from tests.service.console_helpers import assert_shows, page_text, signed_in
 from tests.service.rest.test_retries import store_letter
 from tests.service.rest.test_runs import fail
 from tests.service.rest_harness import client_of
@@ -105,3 +105,16 @@ async def test_command_fails_after_a_partial_search(words, done, world, terminal
     status, output, error = await (await terminal(world))("dlq", *words.split(), "--all-tenants", "--yes")
 
     assert (status, done in output, "run the command again" in error) == (1, True, True)
+
+
+async def test_console_says_that_a_search_was_partial(world):
+    browser, path = await signed_in(world), "/console/dead-letters"
+    cause = (await client_of(world).json("/api/dlq/letters"))["letters"][0]["cause"]
+
+    assert_shows(await browser.get(path), "At least 1 event in", "was not read completely")
+    assert_shows(await browser.get(f"{path}?cause={cause}"), "timed out, so there may be more")
+    assert_shows(await browser.get(f"{path}/purge?cause={cause}"), "timed out, so more events may match")
+    unmatched = await browser.get(f"{path}?third_party_id=tp1")
+    assert_shows(unmatched, "could not be searched in time", status=503)
+    assert "No recent failures" not in unmatched.text
+    assert_shows(await browser.get("/console/runs?text=e-9"), "dead letters were not searched")

@@ -10,14 +10,18 @@ from itertools import product
 
 import pytest
 
+from automation.events.model import FunctionId
 from automation.invocations.start_events import start_event_id
+from automation.runs import search
 from components.manifests.function import START_EVENT
 from service.auth.sessions import COOKIE, SCHEME
+from service.console_pages import dead_letters
 from tests.service.clients import Client, error_text
 from tests.service.console_helpers import (
     HOSTILE,
     assert_shows,
     follow,
+    form_of,
     page_text,
     signed_in,
     submit_confirmation,
@@ -253,3 +257,41 @@ async def test_retry_all_counts_dead_letters_without_a_recorded_run(client, worl
     assert_shows(prompt, "5 in the dead-letter queue, and 0 failed runs", "and to no other function")
     assert_shows(await submit_confirmation(client, prompt), "5 failures retried")
     assert remaining_ids(program) == ["e-1", "e-2", "e-3"]
+
+
+async def test_failure_behind_resolved_ones_is_listed_or_said_to_be_missing(client, world, monkeypatch):
+    await world.roll_out(labels := FunctionId("shop", "labels"), WORKS, hours=1)
+    world.fail_call(labels, "old", 1, minutes_ago=30)
+    world.parts.runs.dismiss([world.fail_call(PRICES, order, 1, 5, kept=False) for order in range(101)], "")
+    path = f"{PATH}?third_party_id=shop"
+
+    for query in ("", "&text=e-old"):
+        assert_shows(await client.get(path + query), "order old")
+    assert_shows(await client.get(f"{path}&text=absent"), "No failure matches", '<option value="labels">')
+
+    monkeypatch.setattr(search, "MAX_SEARCHED_RUNS", 100)
+    assert_shows(cut := await client.get(path), "Older runs were not searched")
+    empty = await follow(client, cut, "Search all failed runs")
+    assert_shows(await client.get(empty.headers["refresh"].partition("url=")[2]), "order old")
+
+
+async def test_status_counts_no_fewer_failures_than_the_queue(client, world, program):
+    await world.roll_out(PRICES, WORKS, hours=1)
+    for order in range(40):
+        world.fail_call(PRICES, order, 1, 2, kept=False)
+        store_invocation_dead_letter(program, order)
+
+    for path in ("/console?third_party_id=shop", "/console/functions/shop/prices"):
+        assert_shows(await client.get(path), "At least 40 invocations failed")
+
+
+async def test_confirmation_of_the_oldest_spares_later_dead_letters(client, program, monkeypatch):
+    monkeypatch.setitem(dead_letters.MAX_PER_ACTION, "purge", 1)
+    prompt = await client.get(f"{PATH}/purge?cause=timeout")
+    assert_shows(prompt, "Only the oldest 1 of 2 events")
+    assert form_of(prompt, f"{PATH}/purge?cause=timeout")["until"].startswith("2026-01-31T12:00:00")
+    (program.folder / "e-1.json").unlink()
+
+    assert_shows(await submit_confirmation(client, prompt), "0 events discarded")
+
+    assert remaining_ids(program) == ["e-2", "e-3"]
