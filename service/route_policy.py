@@ -449,8 +449,9 @@ _TITLE: Final = "# HTTP routes and required permissions\n"
 _INTRODUCTION: Final = f"""\
 <!-- Generated from service/route_policy.py by `make docs`. Do not edit. -->
 
-This page lists every HTTP route of the platform's servers, its ports, and the authorization that it requires.
-The servers enforce this same table. A server does not start if it has a route that the table omits.
+This page lists the HTTP routes of the platform's servers, with their ports and the authorization that they
+require. It comes from the table that the servers enforce, and omits the console's pages below `/console`,
+which need the [same permissions](console.md#permissions-and-sessions) as the API.
 
 ## Ports
 
@@ -475,7 +476,6 @@ The servers enforce this same table. A server does not start if it has a route t
   clients away from those ports.
 - Most events require the `deploy` permission. This also applies to an event that the console sends.
 - A function needs the `functions` connection to invoke another function of its tenant.
-- The `/console` routes exist only if the console is enabled.
 - The RabbitMQ consumer takes the place of the Broker. Any client that can reach it can publish events.
 
 ## Tenant scope
@@ -504,22 +504,23 @@ def _render_tables() -> str:
     for program, policies in PROGRAMS.items():
         groups: dict[str, list[RoutePolicy]] = {}
         for policy in policies:
-            groups.setdefault(_describe_access(policy), []).append(policy)
+            if not policy.path.startswith("/console"):
+                groups.setdefault(_describe_access(policy), []).append(policy)
         sections.append(f"## {_HEADINGS[program]} routes\n")
         sections += [f"{access}:\n\n{_render_table(group)}" for access, group in groups.items()]
     return "\n".join(sections)
 
 
 def _render_table(policies: Iterable[RoutePolicy]) -> str:
-    """Return a table with a row for each path. Top-level paths with the same policy share one."""
+    """Return a table with a row for each path. Sibling paths with the same policy share one."""
     methods: dict[tuple[str, str], list[str]] = {}
     for policy in policies:
         requirement = f"`{policy.requirement}`" if policy.requirement in RIGHTS else policy.requirement
         methods.setdefault((policy.path, f"{requirement} | {policy.scope}"), []).append(policy.method)
     paths: dict[tuple[str, str, str], list[str]] = {}
     for (path, rule), names in methods.items():
-        own_row = path if path.count("/") > 1 else ""
-        paths.setdefault((", ".join(names), rule, own_row), []).append(f"`{path}`")
+        parent = path.rpartition("/")[0]
+        paths.setdefault((", ".join(names), rule, parent), []).append(f"`{path}`")
     rows = (f"| {names} | {', '.join(row)} | {rule} |\n" for (names, rule, _), row in paths.items())
     return "| Method | Path | Required authorization | Tenant scope |\n|---|---|---|---|\n" + "".join(rows)
 

@@ -48,7 +48,7 @@ kn-lambda env new [FOLDER]
 | `FOLDER` | The folder to create (default: platform). |
 """
 _STACK_OPERATIONS = ("preview", "up", "refresh", "destroy")
-_MIN_SHARING_COMMANDS = 7
+_MIN_SHARING_COMMANDS = 5
 _USUAL_NAME_HELP = "the function, as NAME or TENANT/NAME (default: the function in the current folder)"
 """The help of the argument that the introduction describes."""
 _CODE = re.compile(r"(`[^`]*`)")
@@ -61,7 +61,11 @@ class _SharedFlags:
     def __init__(self, title: str, commands: Iterable[Sequence[argparse.Action]], minimum: int) -> None:
         options = [action for actions in commands for action in actions if action.option_strings]
         counts = Counter(map(_row, options))
-        self._actions = {row: action for action in options if counts[row := _row(action)] >= minimum}
+        # Links name only the flag, so the table has just the most frequent description of each.
+        frequent = sorted(options, key=lambda action: counts[_row(action)])
+        usual = {action.option_strings[0]: _row(action) for action in frequent}
+        shared = {row for row in usual.values() if counts[row] >= minimum}
+        self._actions = {row: action for action in options if (row := _row(action)) in shared}
         self._title = title
 
     def __contains__(self, action: argparse.Action) -> bool:
@@ -90,27 +94,28 @@ def render() -> str:
     shared = _SharedFlags("Common flags", map(_declared_actions, flags.FLAGS.values()), _MIN_SHARING_COMMANDS)
     blocks.append(shared.render_section(2))
     for name, (summary, function) in COMMANDS.items():
-        heading = f"{'#' * (len(name.split()) + 1)} kn-lambda {name}\n"
+        command = f"kn-lambda {name}"
+        blocks.append(f"{'#' * (len(name.split()) + 1)} {command}\n")
         aliases = [f"kn-lambda {alias}" for alias, target in ALIASES.items() if target == name]
         if name == "env":
-            blocks += [heading, *_env_blocks()]
+            blocks += _env_blocks()
         elif function:
             usage = flags.build_parser(name).usage or ""
             actions = _declared_actions(flags.FLAGS.get(name, ()))
-            blocks += [heading, *_command_blocks(summary, usage, aliases, actions, shared)]
+            blocks += _command_blocks(command, summary, usage, aliases, actions, shared)
             blocks += _example_blocks(name)
         else:
-            blocks += [heading, *_command_blocks(summary, f"kn-lambda {name} COMMAND", aliases, [])]
+            blocks += _command_blocks(command, summary, f"{command} COMMAND", aliases, [])
     return "\n".join(blocks)
 
 
 def _overview() -> str:
-    return "\n".join(f"### {heading}\n\n{_command_table(names)}" for heading, names in SECTIONS.items())
+    rows = (f"| {purpose} | {', '.join(map(_link, names))} |\n" for purpose, names in SECTIONS.items())
+    return "| Purpose | Commands |\n|---|---|\n" + "".join(rows)
 
 
-def _command_table(names: Iterable[str]) -> str:
-    rows = [f"| [`{name}`](#kn-lambda-{name}) | {_sentence(COMMANDS[name][0])} |\n" for name in names]
-    return "| Command | Description |\n|---|---|\n" + "".join(rows)
+def _link(name: str) -> str:
+    return f"[`{name}`](#kn-lambda-{name})"
 
 
 def _declared_actions(declarations: Iterable[tuple[Sequence[str], dict]]) -> list[argparse.Action]:
@@ -119,6 +124,7 @@ def _declared_actions(declarations: Iterable[tuple[Sequence[str], dict]]) -> lis
 
 
 def _command_blocks(
+    command: str,
     summary: str,
     usage: str,
     aliases: Sequence[str],
@@ -126,7 +132,8 @@ def _command_blocks(
     shared: _SharedFlags | None = None,
 ) -> Iterator[str]:
     yield f"{_sentence(summary)}\n"
-    yield f"```text\n{usage}\n```\n"
+    if usage != f"{command} [flags]":  # That would only repeat the heading.
+        yield f"```text\n{usage}\n```\n"
     if aliases:
         yield f"Aliases: {', '.join(f'`{alias}`' for alias in aliases)}\n"
     linked = [action for action in actions if shared and action in shared]
@@ -158,7 +165,7 @@ def _env_blocks() -> Iterator[str]:
     doctor = doctor_command._build_parser("kn-lambda env doctor")
     yield f"### {doctor.prog}\n"
     yield from _command_blocks(
-        doctor.description or "", f"{doctor.prog} [flags]", [], _visible_actions(doctor)
+        doctor.prog, doctor.description or "", f"{doctor.prog} [flags]", [], _visible_actions(doctor)
     )
     yield from _subcommand_blocks(root, "kn-lambda env", inherited, shared)
 
@@ -178,7 +185,10 @@ def _subcommand_blocks(
             usage = [command, *(_usage(action) for action in actions if not action.option_strings), "[flags]"]
             aliases = [f"{prefix} {name}" for name in names if name != choice.dest]
             yield f"### {command}\n"
-            yield from _command_blocks(choice.help or "", " ".join(usage), aliases, actions, shared)
+            if (meaning := parser.get_default("command")) and not command.endswith(f"env {meaning}"):
+                yield f"Short for [`env {meaning}`](#kn-lambda-env-{meaning.replace(' ', '-')}).\n"
+                continue
+            yield from _command_blocks(command, choice.help or "", " ".join(usage), aliases, actions, shared)
             yield from _subcommand_blocks(parser, command, inherited, shared)
 
 
