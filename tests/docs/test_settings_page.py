@@ -3,13 +3,10 @@
 import pytest
 
 from components.manifests.function_variables import RESERVED
-from monitor import settings as monitor_settings
 from runtimes.python.wrapper import settings as wrapper_settings
 from runtimes.python.wrapper import tracing
 from service.config import settings as service_settings
 from service.config.variables import SettingsError
-from service.consumer import settings as consumer_settings
-from service.dead_letters import settings as dead_letter_settings
 from tests.docs.pages import first_cells, read_page, rows, section
 
 SETTINGS = read_page("reference/environment-variables.md")
@@ -46,12 +43,8 @@ def function_settings(environ):
 COLLECTOR = {"OTEL_EXPORTER_OTLP_ENDPOINT": "http://collector.test:4318"}
 READERS = {
     "## Control plane": (service_settings.read, SettingsError),
-    "## Dead-letter service": (dead_letter_settings.read, SettingsError),
-    "## Consumer": (consumer_settings.read, SettingsError),
     "## Function": (function_settings, wrapper_settings.InvalidSettings),
-    "## Build monitor": (monitor_settings.settings_from, monitor_settings.InvalidSettings),
 }
-AUXILIARY_SECTIONS = ("## Dead-letter service", "## Consumer")
 
 
 def documented_variables(title):
@@ -64,7 +57,7 @@ def variables_read(title):
     read, error = READERS[title]
     names = set()
     # Some variables are read only if another variable is set.
-    enabling = {"KUBERNETES_SERVICE_HOST": "h", "FUNCTION_NAME": "", "DLQ_FOLDER": "/letters", **COLLECTOR}
+    enabling = {"KUBERNETES_SERVICE_HOST": "h", "FUNCTION_NAME": "", **COLLECTOR}
     for environ in (RecordingEnviron(), RecordingEnviron(**enabling)):
         with pytest.raises(error):
             read(environ)
@@ -75,10 +68,6 @@ def variables_read(title):
 @pytest.mark.parametrize("title", READERS)
 def test_table_lists_variables_that_are_read(title):
     expected = variables_read(title)
-    if title in AUXILIARY_SECTIONS:
-        # These programs read all HTTP settings of the control plane but use only some.
-        expected -= documented_variables("## Control plane") - documented_variables(title)
-
     reserved = RESERVED if title == "## Function" else set()
     assert documented_variables(title) == expected | reserved
 
