@@ -1,4 +1,4 @@
-"""The table under "Failed callbacks" in docs/reference/retries.md, in each mode with its defaults."""
+"""The rules under "Failed callbacks" in docs/reference/retries.md, in each mode with its defaults."""
 
 import http.server
 import json

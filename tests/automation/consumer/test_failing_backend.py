@@ -1,4 +1,4 @@
-"""The table under "Failed callbacks" in docs/reference/retries.md, for a stream of blocks in both modes."""
+"""The rules under "Failed callbacks" in docs/reference/retries.md, for a stream of blocks in both modes."""
 
 import asyncio
 import math
