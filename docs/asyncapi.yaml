@@ -1,7 +1,7 @@
 asyncapi: 3.0.0
 info:
   title: Knative Lambda
-  version: 0.7.0
+  version: 0.8.0
   description: 'CloudEvents 1.0 over HTTP: events that the platform receives and sends.'
 defaultContentType: application/json
 servers:

@@ -184,7 +184,7 @@ class Entry:
     @property
     def root(self) -> str:
         """Prefix of its keys, one of ROOTS."""
-        # Release 0.6.0 cannot fold a retry that has `is_durable`, but it must last as long as its run.
+        # The retry of a durable run is stored without `is_durable`, but it must last as long as its run.
         return ROOTS[self.is_durable or bool(self.retried_as)]
 
     @property

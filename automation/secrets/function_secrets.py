@@ -16,7 +16,7 @@ from automation.functions.state import FunctionState
 from automation.ports import ObjectStore
 from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.reservations import Amounts
-from automation.secrets.secret_values import Data, list_versions, select_keys, user_keys
+from automation.secrets.secret_values import Data, select_ended, select_keys, user_keys
 from components import naming
 from components.naming import stages
 from components.settings.tenant_quotas import Quota
@@ -106,14 +106,14 @@ class FunctionSecrets:
         return await self._threads.run(lambda: describe(self._read(function)), requester(function.owner))
 
     async def list_keys(self, function: FunctionId) -> tuple[list[str], list[str]]:
-        """Return the keys that a function has, and all that end with a deleted function of its name."""
+        """Return the keys that a function has, and those of a deleted function with its name."""
 
         def describe(data: Data) -> tuple[list[str], list[str]]:
-            if is_shared(function) or not list_versions(data):
+            if is_shared(function) or len(user_keys(data)) == len(data):  # No key has a version or a mark.
                 return user_keys(data), []
             state = self._get_state(function)
             hidden = select_keys(data, state.predecessor_secrets)
-            return user_keys(data.keys() - hidden), select_keys(data, state.ended_secrets)
+            return user_keys(data.keys() - hidden), select_ended(data, state.ended_secrets)
 
         return await self.inspect(function, describe)
 

@@ -42,7 +42,7 @@ def choose_secrets(name: str, keys: Collection[str], own_keys: Collection[str]) 
 
 
 def expand_secrets(spec: Mapping[str, Any], secrets_by_key: Mapping[str, str]) -> dict[str, Any]:
-    """Return a spec as every release accepts it: without `secrets`, and with references in `env`.
+    """Return a spec with references in `env` in place of `secrets`.
 
     A variable that is already in `env` keeps its value.
     """

@@ -8,7 +8,6 @@ from typing import Final
 
 from components import naming
 from components.checks.recorded_state import RecordedResource
-from components.composition import component_args
 from components.constants.delivery_modes import AMQP, TRIGGERS
 from components.constants.version import PREVIOUS_VERSION, VERSION
 from components.manifests import consumer, service
@@ -106,12 +105,6 @@ def _check_broker(settings: PlatformSettings, recorded: _Recorded) -> Iterator[s
         uri = broker.get("spec", "delivery", "deadLetterSink", "uri") or ""
         yield from _keep("deadLetterUri", uri, delivery.dead_letter_uri)
     names = {trigger.get("metadata", "name") for trigger in _select(recorded, "Trigger")}
-    if names & set(map(naming.event_trigger_name, component_args.event_types(settings))):
-        yield (
-            "the stack has one Trigger for each event type, and the update would delete them with their "
-            "queued events; with 0.6.0, wait until the Broker's queues are empty, and run `up` with "
-            "eventingSharedTriggers and waitForReady true; see CHANGELOG.md"
-        )
     if _RESPONSES_TRIGGER in names and delivery.scheduler_uri and not delivery.outcome_callback_uri:
         yield (
             f"without outcomeCallbackUri, the update would delete the Trigger {_RESPONSES_TRIGGER} "

@@ -22,7 +22,6 @@ from tests.support.releases import PREVIOUS, extract_release
 
 ON_EKS = {"awsEksCluster": CLUSTER, "operators": "none"}
 STATEFUL_KINDS = ("Bucket", "Repository", "Namespace", "PersistentVolumeClaim", "RabbitmqCluster", "Queue")
-REMOVED_KEYS = ("defaults", "eventingSharedTriggers")
 READS_OIDC_PROVIDER = {"platform-roles-oidc": "read"}
 
 
@@ -181,40 +180,25 @@ def read_control_plane_variables(project):
     "keys",
     [
         {"environment": "prd", "awsAccountId": ACCOUNT},
-        {"environment": "prd", "defaults": "v0.5", **ON_EKS},
+        {"environment": "prd", **ON_EKS},
         {"stores": "cluster"},
     ],
-    ids=["aws", "aws-with-defaults", "in-cluster"],
+    ids=["aws", "eks", "in-cluster"],
 )
 def test_upgrade_by_the_changelog_keeps_everything_stored(project, previous_release, oidc_provider, keys):
     keys = keys | ({"awsOidcProviderArn": oidc_provider} if "awsAccountId" in keys else {})
     deploy_with(previous_release, project.configure(**keys))
     names, stateful, rules = list_names(), project.list_stateful(), list_lifecycle_rules()
     variables = read_control_plane_variables(project)
-    if "defaults" not in keys:
-        assert "eventingSharedTriggers" in project.configure(**keys, eventingDelivery="triggers").up(
-            fails=True
-        )
-        deploy_with(
-            previous_release, project.configure(**keys, eventingSharedTriggers=True, waitForReady=True)
-        )
     queues = project.list_stateful(("Broker", "Trigger")).keys()
 
-    for key in REMOVED_KEYS:
-        project.run("config", "rm", key)
-    if keys.get("environment") == "prd":
-        assert "set eventingDelivery to triggers" in project.up(fails=True)
-        project.run("config", "set", "eventingDelivery", "triggers")
     steps = project.preview()
     project.up()
 
     kept = {name_of(urn) for urn in (*stateful, *queues)}
     assert {op for name, op in steps.items() if name in kept} <= {"update"}
-    older_rules = {
-        bucket: [rule for rule in current if rule["ID"] != "expire-event-data"]
-        for bucket, current in list_lifecycle_rules().items()
-    }
-    assert (list_names(), older_rules) == (names, rules)
+    assert list_names() == names
+    assert all(rule in list_lifecycle_rules()[bucket] for bucket in rules for rule in rules[bucket])
     assert {urn: item for urn, item in project.list_stateful().items() if urn in stateful} == stateful
     assert (project.list_stateful(("Broker", "Trigger")).keys(), project.preview()) == (queues, {})
     upgraded = read_control_plane_variables(project)
@@ -233,8 +217,8 @@ def test_stack_that_cannot_be_updated_can_be_destroyed(project, previous_release
         "operators": "all",
         "operatorsMirror": str(write_mirror(tmp_path / "mirror")),
     }
-    deploy_with(previous_release, project.configure(**keys, environment="stg", defaults="v0.5"))
-    project.run("config", "rm", "defaults")
+    deploy_with(previous_release, project.configure(**keys, environment="stg", eventingDelivery="triggers"))
+    project.run("config", "rm", "eventingDelivery")
 
     assert "set eventingSwitch to true" in project.up(fails=True)
     assert project.run("stack", "output", "namespace") == "knative-lambda-stg\n"

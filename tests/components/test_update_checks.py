@@ -8,18 +8,16 @@ import sys
 import pulumi
 import pytest
 
-from components.broker import Broker, BrokerArgs
 from components.checks.recorded_state import RecordedResource, read_descendants
 from components.composition.update_checks import list_update_problems
 from components.constants.version import PREVIOUS_VERSION, VERSION
 from components.manifests.service import NAME, VERSION_LABEL
 from components.resources.kubernetes_objects import BaseComponent
-from components.settings import EVENT_TYPES
 from engine import Engine, FileBackend, StackRef
 from engine.cli.deploy_commands import Deployment
 from engine.cli.main import main as run_engine
 from tests.components.examples import UNWATCHED
-from tests.components.pulumi_mocks import ROOT, declare, environment, parse
+from tests.components.pulumi_mocks import ROOT, environment, parse
 from tests.support import salts
 from tests.support.on_the_path import needs
 
@@ -106,18 +104,7 @@ def test_receivers_of_outcomes_can_be_added_and_removed():
 
 
 @pytest.mark.parametrize(
-    ("mode", "is_rejected"), [("triggers", True), ("both, to amqp", True), ("amqp", False)]
-)
-def test_rejects_replacing_the_triggers_of_each_type(mode, is_rejected):
-    names = dict.fromkeys(("broker_name", "namespace", "rabbitmq_cluster", "rabbitmq_namespace"), "x")
-    args = BrokerArgs(**names, event_types=EVENT_TYPES, shares_triggers=False)
-    recorded = [*record(**MODES["both, to amqp"]), *to_recorded(declare(lambda: Broker("old", args)))]
-    recorded += record() if mode == "triggers" else []
-    assert ("eventingSharedTriggers" in check(recorded, **MODES[mode])) == is_rejected
-
-
-@pytest.mark.parametrize(
-    ("release", "is_rejected"), [(None, True), ("0.5.9", True), (PREVIOUS_VERSION, False), ("0.10.0", False)]
+    ("release", "is_rejected"), [(None, True), ("0.6.9", True), (PREVIOUS_VERSION, False), ("0.10.0", False)]
 )
 def test_rejects_a_stack_that_is_older_than_the_previous_release(release, is_rejected):
     problem = check(with_release(record(), release))

@@ -1,8 +1,5 @@
 """An environment of the previous release is upgraded as the changelog and the upgrade guide say."""
 
-import shutil
-import subprocess
-
 import pytest
 
 from components.constants.version import PREVIOUS_VERSION, VERSION
@@ -22,14 +19,13 @@ STORED = (
     "/apis/rabbitmq.com/v1beta1/rabbitmqclusters",
     "/apis/rabbitmq.com/v1beta1/queues",
 )
-WITHOUT_DEFAULTS = {"defaults": "", "serviceImageBuild": "true", "waitForReady": "true"}
 
 
 @pytest.fixture(
     scope="session",
     params=[
         pytest.param({"eventingDelivery": "amqp"}, id="amqp"),
-        pytest.param(WITHOUT_DEFAULTS, id="triggers-without-defaults", marks=NEEDS_TRIGGERS),
+        pytest.param({}, id="triggers", marks=NEEDS_TRIGGERS),
     ],
 )
 def chosen_keys(request):
@@ -58,12 +54,6 @@ def workstation(prerequisites, chosen_keys, release, tmp_path_factory):
 
 def list_stored(server):
     return {item["metadata"]["uid"] for path in STORED for item in list_items(server, path)}
-
-
-def read_collection_settings(server):
-    return server.call("/api/v1/namespaces/knative-serving/configmaps/config-gc")["data"].keys() - {
-        "_example"
-    }
 
 
 def read_release(server):
@@ -98,29 +88,15 @@ def test_functions_and_waiting_runs_survive_the_upgrade(
     workstation.run("send", "order.placed", "{}")
     (run,) = eventually(lambda: find_runs("waiting"), SECONDS)
     eventually(lambda: "approval" in workstation.run("runs", "show", run["id"]), SECONDS)
-    if chosen_keys == WITHOUT_DEFAULTS:
-        workstation.run("env", "config", "set", "eventingSharedTriggers", "true")
-        workstation.run("env", "up", "--yes")
     stored = list_stored(empty_cluster)
     assert read_release(empty_cluster) == PREVIOUS_VERSION
-    assert read_collection_settings(empty_cluster)
 
     workstation.upgrade()
-    new_project = workstation.home / "new" / "platform"
-    workstation.run("env", "new", str(new_project))
-    backend = subprocess.check_output(["grep", "-A1", "^backend:", workstation.home / "platform/Pulumi.yaml"])
-    with (new_project / "Pulumi.yaml").open("ab") as project_file:
-        project_file.write(backend)
-    for name in ("Pulumi.yaml", "__main__.py", "requirements.txt"):
-        shutil.copy(new_project / name, workstation.home / "platform")
-    for key in ("defaults", "eventingSharedTriggers"):
-        workstation.run("env", "config", "rm", key)
     workstation.run("env", "doctor")
     workstation.run("env", "up", "--yes")
 
     assert read_release(empty_cluster) == VERSION
     assert stored <= list_stored(empty_cluster)
-    eventually(lambda: not read_collection_settings(empty_cluster), SECONDS)
     assert workstation.query("invoke", "greeter", "{}") == ["one"]
     for name in ("order", "greeter"):
         workstation.run("deploy", str(workstation.home / name), "--env", "VERSION=two")

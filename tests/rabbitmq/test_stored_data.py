@@ -11,10 +11,9 @@ from benchmarks.delivery.paths import run_program
 from benchmarks.parsers.environment import CONSUMER, CONTROL_PLANE
 from tests.rabbitmq.chain import BROKEN, SPEC, start_chain
 from tests.support.blocks import encode_block, generate_block
-from tests.support.releases import extract_release
+from tests.support.releases import PREVIOUS, extract_release
 from tests.support.waiting import eventually_async
 
-WITHOUT_STORED_DATA = "f8bf2163e"
 SINGLE_ATTEMPT = {"retries": {"attempts": 1}}
 
 
@@ -119,7 +118,7 @@ async def test_held_event_has_a_copy_of_its_data(chain):
 
 
 async def test_rolling_update_from_a_release_without_stored_data_fails_no_event(chain, tmp_path):
-    environment, release = chain.environment, extract_release(WITHOUT_STORED_DATA, tmp_path / "release")
+    environment, release = chain.environment, extract_release(PREVIOUS, tmp_path / "release")
     await chain.deploy("acme", **SINGLE_ATTEMPT)
     replaced = environment.consumers[1]
     await environment.kill(replaced)

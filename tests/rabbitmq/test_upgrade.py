@@ -89,7 +89,7 @@ def start_release(rabbit, vhost, variables, as_consumer):
         yield start
 
 
-@pytest.mark.parametrize("commit", ["da19005a", "c83ff5be", PREVIOUS])
+@pytest.mark.parametrize("commit", ["da19005a", "837ce19fe", PREVIOUS])
 def test_state_and_messages_survive_upgrade(
     commit, start_release, subscriber, publish, rabbit, vhost, tmp_path
 ):

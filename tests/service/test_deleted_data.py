@@ -189,6 +189,7 @@ async def test_value_that_the_platform_has_not_stored_stays_but_is_not_inherited
     with pytest.raises(InvalidEvent, match="ADDED belongs to a deleted function"):
         world.create("ADDED")
     assert world.stored["ADDED"] == "by hand"
+    assert "ADDED" in (await world.automation.secrets.list_keys(PARSER))[1]
     world.secret_storage.values[OWN, "ADDED"] = b"for the new one"
     world.create("ADDED")
 

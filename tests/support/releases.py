@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-PREVIOUS = "837ce19fe"
+PREVIOUS = "f8bf2163e"
 """The commit of the previous release, whose replicas run beside ours in a rolling update."""
 
 

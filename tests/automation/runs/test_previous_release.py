@@ -42,7 +42,7 @@ while sys.stdin.buffer.peek():
 only_previous = pytest.mark.parametrize("process", [PREVIOUS], indirect=True)
 
 
-@pytest.fixture(scope="module", params=[PREVIOUS, "87cda612"])
+@pytest.fixture(scope="module", params=[PREVIOUS, "837ce19fe", "87cda612"])
 def process(request, tmp_path_factory):
     folder = extract_release(request.param, tmp_path_factory.mktemp("release"))
     with subprocess.Popen(
@@ -67,7 +67,10 @@ def old(process, storage):
 
 def test_stored_data_opens(old, storage):
     old("runs.add(items)", storage.failure("before", more=4))
-    old("history.add(FUNCTION, items)", storage.invocation("before"))
+    old(
+        "history.add(FUNCTION, items) if hasattr(history, 'add') else history.append(running(), items)",
+        storage.invocation("before"),
+    )
     old("logs.put(FUNCTION, items)", storage.line("before"))
     runs, history, logs = storage.open_runs(), storage.open_history(), storage.open_logs()
 
@@ -103,7 +106,7 @@ def test_previous_release_reads_what_this_one_stores(old, storage):
     assert old("len(history.list_invocations(FUNCTION))") == MAX_RECENT + 1
     assert old("history.find(*items, with_data=False).entry.event.id", new.id_for(FUNCTION)) == "new"
     assert old("[line.text for line in logs.lines(FUNCTION, 0, 0)]") == ["new"]
-    assert old("DroppedRecords(objects, runs.budget).count(Query(), now)") == 2
+    assert old("DroppedRecords(runs.budget).count(Query(), now)") == 2
 
 
 @only_previous
@@ -114,5 +117,5 @@ def test_previous_release_reads_retried_runs(old, storage):
     runs.add([failure, ended, replace(ended, kind=RESENT, at=later, is_durable=False, retried_as="f00")])
     assert runs.claim_retry(runs.find(failure.run_id), replace(failure, kind=RESENT, at=later))
 
-    assert old("[runs.find(run).state for run in items]", failure.run_id, ended.run_id) == [RESENT, "failed"]
+    assert old("[runs.find(run).state for run in items]", failure.run_id, ended.run_id) == [RESENT, RESENT]
     assert runs.find(ended.run_id).state == RESENT

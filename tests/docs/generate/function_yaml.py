@@ -144,16 +144,14 @@ def _scalar(path: str, example: str, guide: str = "", default: str = "") -> dict
 _NONE: Final = "none"
 _REQUIRED: Final = "none; the field is required"
 _DETECTED: Final = "detected from the code"
-_BUCKET: Final = "source: {type: s3, s3: {bucket: code, key: shop/orders.zip}}"
+_ARCHIVE: Final = "type: s3, s3: {bucket: code, key: third-party/demo/parser/hello/code.zip}"
+_BUCKET: Final = f"source: {{{_ARCHIVE}}}"
 _INLINE: Final = (
     "runtime: {language: python}, "
     "source: {type: inline, inline: {code: 'def handler(event): return event', dependencies: [requests]}}"
 )
 _IMAGE: Final = "source: {type: image, image: {repository: registry.example/shop, tag: v1}}"
-_STAGE: Final = (
-    "source: {type: stage, stage: {name: staging, revision: 3, "
-    "code: {type: s3, s3: {bucket: code, key: shop/orders.zip}}}}"
-)
+_STAGE: Final = f"source: {{type: stage, stage: {{name: staging, revision: 3, code: {{{_ARCHIVE}}}}}}}"
 _REVISION: Final = "source: {type: revision, revision: {number: 3}}"
 _SCHEDULE: Final = (
     "schedules: [{name: nightly, schedule: '0 3 * * *', timeZone: Europe/Berlin, payload: {report: sales}}]"
@@ -341,9 +339,7 @@ FIELDS: Final = {
         _BUCKET,
         "../reference/deployments.md#deploy-without-the-cli",
     ),
-    "source.useFunctionYaml": Field(
-        "`false`", "source: {type: s3, s3: {bucket: code, key: shop/orders.zip}, useFunctionYaml: true}"
-    ),
+    "source.useFunctionYaml": Field("`false`", f"source: {{{_ARCHIVE}, useFunctionYaml: true}}"),
     "source.s3": Field(_NONE, _BUCKET, "../reference/builds.md#source-code-in-a-bucket", ("minio",)),
     "source.inline": Field(_NONE, _INLINE),
     "source.stage": Field(_NONE, _STAGE, "../reference/releases.md#releases-without-the-cli"),

@@ -429,8 +429,6 @@ def test_data_folder_and_backup_of_0_3_0_open(tmp_path):
 def test_state_of_previous_release_survives_upgrade_and_downgrade(tmp_path):
     """This is a single scenario, because creating the state takes most of the time."""
     previous = Release(extract_release(PREVIOUS, tmp_path / "release"), tmp_path / "work")
-    stack_file = previous.code / "stacks/Pulumi.local.yaml"
-    stack_file.write_text(stack_file.read_text().replace("config:\n", "config:\n  defaults: v0.5\n", 1))
     current = replace(previous, code=ROOT)
     state, token = save_state(previous)
 
