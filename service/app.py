@@ -336,7 +336,7 @@ def _create_user_endpoints(
         clock=deps.clock,
     )
     tenant_list = tenants.TenantList(
-        service, deps.settings, automation.tenant_usage, automation.stored_tokens
+        service, deps.settings, automation.tenant_usage, automation.stored_tokens, automation.usage_reports
     )
 
     def read_trace(run: Run) -> Trace:
@@ -372,7 +372,6 @@ def _create_user_endpoints(
             stage_manager=automation.stages,
             tokens=tokens,
             signatures=Signatures(service.settings.signatures, time.time),
-            usage_reports=automation.usage_reports,
         ),
         *audit.endpoints(service, automation.audit_log),
         *outcomes.endpoints(automation.backlogs, automation.audit_log),
@@ -390,6 +389,9 @@ def _create_user_endpoints(
         run_api=run_api,
         plan_api=plan_api,
         tenant_list=tenant_list,
+        tenants=automation.tenants,
+        backlogs=automation.backlogs,
+        durable_checks=automation.durable_checks,
         live_status=live_status,
         lookups=automation.lookups,
         code=automation.code,

@@ -105,6 +105,11 @@ def _routes(
     ]
 
 
+def _confirmed(path: str, *actions: str) -> list[str]:
+    """Return the routes of actions in the console, each with that of its confirmation."""
+    return [f"{method} {path}/{action}" for action in actions for method in ("GET", "POST")]
+
+
 _HEALTH: Final = ("GET /health", "GET /healthz", "GET /ready", "GET /readyz")
 _PROBES: Final = _routes(ANONYMOUS, *_HEALTH, "GET /metrics", scope=TenantScope.IGNORED, ports=_MAIN_PORTS)
 _DISCOVERY: Final = (
@@ -360,6 +365,19 @@ CONTROL_PLANE_ROUTES: Final = (
         "GET /console/functions/{third_party_id}/{parser_id}/retry",
         "POST /console/functions/{third_party_id}/{parser_id}/retry",
         scope=TenantScope.PATH,
+        in_browsers=True,
+    ),
+    *_routes(
+        OPERATE,
+        *_confirmed("/console/functions/{third_party_id}/{parser_id}", "move", "purge"),
+        scope=TenantScope.PATH,
+        in_browsers=True,
+    ),
+    *_routes(
+        OPERATE,
+        *_confirmed("/console/functions/{third_party_id}/{parser_id}", "pause", "resume"),
+        *_confirmed("/console/tenants/{tenant}", "purge", "resume", "suspend"),
+        scope=TenantScope.DENIED,
         in_browsers=True,
     ),
     *_routes(DEPLOY, "POST /console/call", scope=TenantScope.EVENT, in_browsers=True),

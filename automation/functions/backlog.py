@@ -104,7 +104,7 @@ def backlog_conditions(
     """Yield a condition if a function's backlog is blocked, large, old or full."""
     if not (backlog and backlog.events):
         return
-    purge = Remedy(label="Purge the backlog", command=f"backlog purge {name}")
+    purge = Remedy(label="Purge the backlog", command=f"backlog purge {name}", page=f"functions/{name}/purge")
     if blocker := backlog.blocker:
         resend = "purge the backlog, and send the events after the function's last result again"
         search = Remedy(

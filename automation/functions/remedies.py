@@ -1,6 +1,8 @@
 """The remedies that status conditions suggest, derived from a function's description."""
 
+import re
 from collections.abc import Sequence
+from typing import Final
 
 from automation.api_types.builds import LatestBuildJson
 from automation.api_types.functions import FunctionJson, RevisionJson
@@ -9,6 +11,11 @@ from automation.functions import texts
 from automation.functions.conditions import Remedy
 from automation.functions.failure_kinds import MISSING_SECRET, FailureKind
 from components import naming
+from components.naming import stages
+
+_FUNCTION: Final = "functions/[^/]+/[^/]+"
+_EDITOR: Final = re.compile(rf"new\?.*|{_FUNCTION}/(code|settings#secrets)|tenants/[^/]+/secrets")
+_ACTION: Final = re.compile(rf"{_FUNCTION}(/logs|/move|/purge|/resume|#more)|tenants/[^/]+/(purge|resume)")
 
 
 class RolloutConflict(InvalidEvent):
@@ -38,10 +45,12 @@ def secret_remedies(
         if key
         else dict.fromkeys(variable["key"] for variable in variables if variable["secret"] == secret)
     )
-    name = function_name(description)
-    commands = {key: texts.secret_set_command(name, secret, key) for key in keys}
-    is_shared = naming.is_shared_secret(secret)
-    page = f"tenants/{description['third_party_id']}/secrets" if is_shared else f"functions/{name}/settings"
+    commands = {key: texts.secret_set_command(function_name(description), secret, key) for key in keys}
+    tenant_id, name = description["third_party_id"], description["parser_id"]
+    page = {
+        naming.shared_secret(tenant_id): f"tenants/{tenant_id}/secrets",
+        naming.function_secret(tenant_id, name): f"functions/{tenant_id}/{name}/settings#secrets",
+    }.get(secret, "")
     return tuple(
         Remedy(label=f"Set secret {key}", command=command, page=page)
         for key, command in commands.items()
@@ -97,14 +106,30 @@ def log_remedy(description: FunctionJson) -> Remedy:
     return Remedy(label="View logs", command=f"logs {name}", page=f"functions/{name}/logs")
 
 
+def resume_remedies(description: FunctionJson) -> tuple[Remedy, ...]:
+    """Return the remedies for a held function. One that is not stopped yet may also be held by its tenant."""
+    tenant = stages.owner_of(description["third_party_id"])
+    return (
+        Remedy(label="Resume the tenant in all stages", page=f"tenants/{tenant}/resume")
+        if description.get("stopped")
+        else Remedy(label="Resume", page=f"functions/{function_name(description)}/resume"),
+        Remedy(label="View the tenant", command="tenants", page=f"tenants?tenant={tenant}"),
+    )
+
+
 def edit_code_remedy(description: FunctionJson) -> Remedy:
     """Return the remedy that opens the function's code in the console."""
     return Remedy(label="Edit the code", page=f"functions/{function_name(description)}/code")
 
 
 def opens_editor(page: str) -> bool:
-    """Return whether a remedy's page edits code, which needs the deploy permission."""
-    return page.startswith("new?") or page.split("/")[3:] == ["code"]
+    """Return whether a remedy's page edits code or secrets, which needs the deploy permission."""
+    return bool(_EDITOR.fullmatch(page))
+
+
+def explains_condition(page: str) -> bool:
+    """Return whether a remedy's page says more about its condition than the function's page does."""
+    return bool(page) and not (opens_editor(page) or _ACTION.fullmatch(page))
 
 
 def revision_entry(description: FunctionJson, number: int | None) -> RevisionJson | None:

@@ -32,6 +32,7 @@ from automation.functions.remedies import (
     function_name,
     log_remedy,
     promotions,
+    resume_remedies,
     revision_entry,
     rollback_remedies,
     rollback_remedy,
@@ -229,7 +230,7 @@ def deployment_outcome(
     if (test or replay_test) and not (revision := test.get("revision") if test else None):
         test_condition = status.first(Reason.TRYING, Reason.TRIED) if test else None
         return test_condition or _superseded_condition(
-            None, f"your replay test of {name} was aborted", f"describe {name}"
+            name, None, f"your replay test of {name} was aborted", f"describe {name}"
         )
     build_revisions = (
         entry["revision"] for entry in description["revisions"] if build and entry["build_id"] == build
@@ -240,6 +241,7 @@ def deployment_outcome(
     if revision is None:
         if build and not (latest and latest.get("build_id") == build):
             return _superseded_condition(
+                name,
                 latest.get("by") if latest else None,
                 f"your build of {name} was aborted",
                 f"describe {name} --watch",
@@ -266,9 +268,9 @@ def deployment_outcome(
             title = f"Revision {revision} failed, and was replaced"
             return Condition(reason=Reason.GIVEN_UP, title=title, cause=entry["failure"], revision=revision)
         cause = f"revision {newest} of {name} replaced revision {revision}"
-        return _superseded_condition(_deployed_by(description, newest), cause, f"history {name}")
+        return _superseded_condition(name, _deployed_by(description, newest), cause, f"history {name}")
     if description["revision"] is None:
-        return _superseded_condition(None, f"{name} is {description['phase']}", f"events {name}")
+        return _superseded_condition(name, None, f"{name} is {description['phase']}", f"events {name}")
     if description.get("stopped") and description["phase"] == "updating":
         return status.first(Reason.SUSPENDED)
     return status.first(Reason.REVISION_FAILED, Reason.STARTING)
@@ -375,22 +377,23 @@ def _undeployed_conditions(description: FunctionJson) -> Iterator[Condition]:
 def _deletion_condition(description: FunctionJson) -> Condition:
     """Return the outcome of a deployment whose function is gone, for example because its stage expired."""
     reasons = (event["reason"] for event in description["events"] if event["type"].endswith("service.delete"))
+    name = function_name(description)
     return Condition(
         reason=Reason.OVERTAKEN,
         title="The function was deleted before it became ready",
         cause=next(reasons, None) or "",
-        remedies=(Remedy(label="View details", command=f"events {function_name(description)}"),),
+        remedies=(Remedy(label="View details", command=f"events {name}", page=f"functions/{name}"),),
     )
 
 
-def _superseded_condition(by: str | None, cause: str, command: str) -> Condition:
+def _superseded_condition(name: str, by: str | None, cause: str, command: str) -> Condition:
     change = f"a change by {by}" if by else "another change"
     return Condition(
         reason=Reason.OVERTAKEN,
         title=f"Your change was superseded by {change}",
         cause=cause,
         by=by,
-        remedies=(Remedy(label="View details", command=command),),
+        remedies=(Remedy(label="View details", command=command, page=f"functions/{name}"),),
     )
 
 
@@ -441,13 +444,15 @@ def _failure_conditions(description: FunctionJson, observed: Observed) -> Iterat
     yield from _loop_conditions(description, observed)
     blocked = [(run, step) for run, step in observed.asking if texts.is_blocked(step)]
     if blocked and not description.get("suspended"):
-        run, step = blocked[0]
+        (run, step), name = blocked[0], function_name(description)
         yield Condition(
             reason=Reason.RUN_BLOCKED,
             title="A durable run cannot continue",
             cause=f"run {run[: texts.SHORT_RUN_ID_LENGTH]} waits for {texts.describe_blockage(step)}",
             note=texts.BLOCKED_RUN_ADVICE,
-            remedies=(Remedy(label="Move the runs", command=f"runs move {function_name(description)}"),),
+            remedies=(
+                Remedy(label="Move the runs", command=f"runs move {name}", page=f"functions/{name}/move"),
+            ),
         )
     if observed.failures_error:
         yield Condition(
@@ -652,7 +657,7 @@ def _decision_conditions(description: FunctionJson, observed: Observed) -> Itera
             if description.get("stopped")
             else reason.capitalize(),
             note="Its events are held until an operator resumes it, or until they expire.",
-            remedies=(Remedy(label="View the tenant", command="tenants", page="tenants"),),
+            remedies=resume_remedies(description),
         )
     if pending_approval:
         plan, by = pending_approval["plan_id"], pending_approval.get("parked_by")

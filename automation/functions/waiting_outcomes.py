@@ -21,6 +21,7 @@ _OUT_OF_ROOM: Final = 10
 """The sizes of all outcomes together, as multiples of one tenant's limit."""
 _REPORTED_SECONDS: Final = 60
 _MAX_NAMED_TENANTS: Final = 5
+_VIEW_TENANTS: Final = Remedy(label="View the tenants", page="tenants?only=waiting")
 
 
 class OutcomeRoom:
@@ -98,7 +99,10 @@ def stopped_function_conditions(tenant: str, waiting: WaitingOutcomes) -> Iterat
             if tenant in waiting.by_tenant
             else "the receiver of callbacks has not accepted the outcomes of this environment",
             note="This ends when the receiver accepts them, or an operator purges them.",
-            remedies=(Remedy(label="Diagnose the problem", command="doctor"),),
+            remedies=(
+                Remedy(label="Diagnose the problem", command="doctor", page="platform"),
+                _build_purge_remedy(tenant) if tenant in waiting.by_tenant else _VIEW_TENANTS,
+            ),
         )
 
 
@@ -111,6 +115,7 @@ def waiting_outcome_conditions(waiting: WaitingOutcomes) -> Iterator[Condition]:
             reason=Reason.OUTCOMES_WAITING,
             title="Too many outcomes are waiting, so senders get 429",
             note="Fix the receiver of callbacks, or purge the outcomes that it will never accept.",
+            remedies=(_VIEW_TENANTS,),
         )
     for tenant in tenants[:_MAX_NAMED_TENANTS]:
         yield from failing_callback_conditions(tenant, waiting)
@@ -120,6 +125,7 @@ def waiting_outcome_conditions(waiting: WaitingOutcomes) -> Iterator[Condition]:
             level=Level.ASKS,
             title=f"Callbacks of {texts.pluralize(len(others), 'more tenant')} are failing",
             cause=texts.abbreviate(others, 4 * _MAX_NAMED_TENANTS),
+            remedies=(_VIEW_TENANTS,),
         )
 
 
@@ -128,15 +134,21 @@ def failing_callback_conditions(tenant: str, waiting: WaitingOutcomes) -> Iterat
     if tenant in waiting.by_tenant and _is_late(tenant, waiting):
         outcomes, has_room = waiting.by_tenant[tenant], waiting.room.admits(tenant)
         effect = "" if has_room else "; its events are rejected or wait"
-        purge = Remedy(label="Purge the tenant's outcomes", command=f"backlog purge --outcomes {tenant}")
+        view = Remedy(label="View the tenant", page=f"tenants?tenant={tenant}")
+        purge = () if has_room else (_build_purge_remedy(tenant),)
         yield Condition(
             reason=Reason.OUTCOMES_WAITING,
             level=Level.ASKS if has_room else Level.FAILED,
             title=f"Callbacks of tenant {tenant or '(none)'} are failing ({outcomes}){effect}",
             cause=outcomes.error,
             note=f"{_advise(outcomes)} The outcomes are retried for seven days.",
-            remedies=(purge,) if tenant and not has_room else (),
+            remedies=(view, *purge) if tenant else (),
         )
+
+
+def _build_purge_remedy(tenant: str) -> Remedy:
+    command = f"backlog purge --outcomes {tenant}"
+    return Remedy(label="Purge the tenant's outcomes", command=command, page=f"tenants/{tenant}/purge")
 
 
 def _is_late(tenant: str, waiting: WaitingOutcomes) -> bool:

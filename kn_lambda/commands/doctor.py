@@ -207,7 +207,8 @@ def _check_functions(service: Service) -> Iterator[CheckResult]:
 
 def _remedy(condition: ConditionJson) -> str:
     """Return the remedy for a condition. It never suggests running this command again."""
-    if condition["note"] and not condition["remedies"]:
+    commands = conditions.remedy_commands([condition])
+    if condition["note"] and not commands:
         return condition["note"]
-    command = next(iter(conditions.remedy_commands([condition])), "ls")
+    command = next(iter(commands), "ls")
     return _ENV_DOCTOR_HINT if command == "doctor" else f"kn-lambda {command}"

@@ -9,14 +9,20 @@ SUBMISSION: Final = "submission"
 """The hidden field that identifies one display of a form."""
 
 _FORM: Final = re.compile(
-    rf'(<form[^>]* method="post"[^>]*>)(?:<input type="hidden" name="{SUBMISSION}"[^>]*>)?'
+    rf'(<form[^>]* method="post"[^>]*>)(<input type="hidden" name="{SUBMISSION}"[^>]*>)?'
 )
 _FIELD_PATH: Final = re.compile(r"([\w.\[\]]+): (.*)", re.DOTALL)
 
 
 def identify_forms(page: str) -> str:
-    """Give all forms of a page that change something a new ID."""
-    return _FORM.sub(rf'\1<input type="hidden" name="{SUBMISSION}" value="{uuid.uuid4()}">', page)
+    """Give all forms of a page that change something a new ID.
+
+    The next step of a bulk action keeps its first ID. A reload thus joins that step, and counts its work.
+    """
+    field = f'<input type="hidden" name="{SUBMISSION}" value="{uuid.uuid4()}">'
+    return _FORM.sub(
+        lambda form: form[0] if form[2] and " data-continues" in form[1] else form[1] + field, page
+    )
 
 
 def label_problem(problem: str, labels: Mapping[str, str]) -> str:

@@ -166,7 +166,6 @@ _ENVIRONMENT.filters.update(
     run_error=failure_groups.message_of,
 )
 _ENVIRONMENT.tests.update(
-    editing=remedies.opens_editor,
     http_request=run_texts.is_http_request,
     retryable=run_texts.is_retryable,
     web=is_web,
@@ -187,6 +186,7 @@ _ENVIRONMENT.globals.update(
     of_letter=letter_texts,
     original_revision=texts.original_revision,
     periods={name: title for name, (title, _) in times.PERIODS.items()},
+    pluralize=texts.pluralize,
     program="kn-lambda",
     promotions=remedies.promotions,
     scope_of=Scope,

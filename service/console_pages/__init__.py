@@ -23,6 +23,7 @@ from service.console_pages import (
     function_list,
     function_settings,
     new_function,
+    operations,
     plans,
     platform,
     retries,
@@ -51,6 +52,7 @@ def endpoints(console: Console, sessions: Sessions, rate: FairRate) -> list[Endp
     modules = (
         *(change, code, dead_letters, events, function, function_list, function_settings, new_function),
         *(
+            operations,
             plans,
             platform,
             retries,

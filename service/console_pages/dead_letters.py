@@ -3,6 +3,8 @@
 These pages do not refresh automatically, because reading the queue hides its messages from other readers.
 """
 
+import asyncio
+import datetime
 import functools
 import json
 import math
@@ -40,11 +42,8 @@ Json = Mapping[str, Any]
 PATH: Final = "/console/dead-letters"
 LETTER_PATH: Final = PATH + "/{letter}"
 PAGE_SIZE: Final = 50
-MAX_PER_ACTION: Final[Mapping[str, int]] = {"replay": 100, "purge": 1000}
-"""Maximum number of dead letters per request.
-
-Each replay takes 100 ms, and the browser waits for all of them.
-"""
+REPLAYS_PER_STEP: Final = 50
+"""How many dead letters a request replays before the page shows the progress. Each takes 100 ms."""
 _LETTER_ID: Final = re.compile(r"[0-9a-f]{32}")
 _API: Final = "/api/dlq"
 _ERRORS_BY_STATUS: Final[Mapping[int, type[PlatformError]]] = {
@@ -189,10 +188,10 @@ def endpoints(console: Console) -> list[Endpoint]:
             """Show how many dead letters each function has, and ask for confirmation."""
             key, value = _parse_filter(request.query_params)
             queue, counted_at = _selected_queue(request.query_params), math.ceil(time.time())
-            result = await _fetch_dead_letters(
-                console, request, queue, {key: value}, count=MAX_PER_ACTION[action]
-            )
+            shown_at = datetime.datetime.now(datetime.UTC).isoformat()
+            result = await _fetch_dead_letters(console, request, queue, {key: value}, count=MAX_COUNT)
             letters = result["letters"]
+            in_steps = (action, key) == ("replay", "cause")
             return page(
                 request,
                 "dead_letters_confirmation",
@@ -201,11 +200,11 @@ def endpoints(console: Console) -> list[Endpoint]:
                 key=key,
                 value=value,
                 looked=counted_at,
-                count=len(letters),
+                count=result["total"] if in_steps else len(letters),
                 total=result["total"],
                 complete=result["complete"],
                 # A long queue is not read oldest first.
-                until=(result["next"] and letters[-1]["kept_at"]) or "",
+                until=shown_at if in_steps else (result["next"] and letters[-1]["kept_at"]) or "",
                 counts=sorted(Counter(map(_name_owner, letters)).items()),
             )
 
@@ -220,6 +219,10 @@ def endpoints(console: Console) -> list[Endpoint]:
                 selection["minAge"] = f"{_seconds_since(fields.get('looked', ''))}s"
             if until := fields.get("until"):
                 selection["until"] = until
+            if (action, key) == ("replay", "cause"):
+                selection["count"] = REPLAYS_PER_STEP
+                # Dead letters have times in whole seconds. One that fails again must get one after `until`.
+                await asyncio.sleep(0 if _seconds_since(fields.get("looked", "")) else 1)
             if action == "purge":
                 selection["confirm"] = True
             report = await _request_dlq(console, request, "POST", f"/{action}", **selection)
@@ -230,7 +233,7 @@ def endpoints(console: Console) -> list[Endpoint]:
 
     return [
         Endpoint("GET", PATH, list_failures),
-        *(endpoint for action in MAX_PER_ACTION for endpoint in action_endpoints(action)),
+        *(endpoint for action in ("replay", "purge") for endpoint in action_endpoints(action)),
         Endpoint("GET", LETTER_PATH, show),
     ]
 

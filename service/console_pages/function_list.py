@@ -22,7 +22,7 @@ from automation.events.model import FunctionId
 from automation.function_stacks.function_list import Query
 from automation.functions import releases
 from automation.functions.conditions import Level, Reason
-from automation.functions.remedies import opens_editor
+from automation.functions.remedies import explains_condition
 from automation.invocations.statistics import DailyCounts, HourlyCounts
 from service.console import event_flow
 from service.console.scope import ALL, PARAMETER, Scope
@@ -63,9 +63,7 @@ class Row:
     def address(self) -> str:
         """The URL of the page with details about that condition."""
         pages = (remedy["page"] for remedy in (self.why["remedies"] if self.why else ()))
-        return "/console/" + next(
-            (page for page in pages if page and not opens_editor(page)), f"functions/{self.name}"
-        )
+        return "/console/" + next(filter(explains_condition, pages), f"functions/{self.name}")
 
     @property
     def name(self) -> str:

@@ -16,6 +16,7 @@ from automation.builds.queries import BuildQueries
 from automation.builds.queue import BuildQueueReader
 from automation.builds.uploads import CodeArchive
 from automation.concurrency import large_payloads
+from automation.durable.compatibility import CompatibilityChecker
 from automation.errors import PlatformError
 from automation.events.size_limits import MAX_EVENT_BYTES
 from automation.events.string_formats import VARIABLE_NAME
@@ -30,12 +31,15 @@ from automation.ports import ObjectStore
 from automation.quotas.stage_expiries import Expiries
 from automation.secrets.function_secrets import FunctionSecrets
 from automation.secrets.secret_values import describe_short_value
+from automation.status.backlogs import Backlogs
 from automation.status.live_status import LiveStatus
+from automation.tenants.manager import TenantManager
 from automation.updates.event_queues import EventQueues
 from service.console.advice import omit_asides
 from service.console.forms import identify_forms
 from service.console.rendering import render
 from service.console.scope import Scope, format_url
+from service.console_pages.remedies import select_remedies
 from service.console_pages.scopes import requested_scope
 from service.dependencies import ServiceDependencies
 from service.http.errors import NotIdentified, Unauthorized, error_headers
@@ -145,6 +149,9 @@ class Console(ServiceDependencies):
     run_api: RunDependencies
     plan_api: PlanDependencies
     tenant_list: TenantList
+    tenants: TenantManager
+    backlogs: Backlogs
+    durable_checks: CompatibilityChecker
     live_status: LiveStatus
     lookups: FunctionLookups
     code: CodeArchive
@@ -190,6 +197,7 @@ class Console(ServiceDependencies):
         defaults = {
             "place": "functions",  # The active navigation entry.
             "holder": request.state.holder,
+            "select_remedies": select_remedies,
             "environment": self.settings.environment,
             "sign_out": self.sign_out,
             "offers_token": self.offers_token(request),

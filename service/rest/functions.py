@@ -31,7 +31,7 @@ from automation.functions.status import status_of
 from automation.outbox.audit_log import AuditEntry, AuditLog
 from automation.repair.restoration import Restoration, Restorer
 from automation.runs.invocation_history import InvocationHistory
-from automation.status.backlogs import Backlogs
+from automation.status.backlogs import Backlogs, Purged
 from automation.status.health_monitor import HealthMonitor
 from automation.status.live_status import LiveStatus
 from service.auth.tenant_scope import select_tenant
@@ -127,18 +127,11 @@ def endpoints(
     async def drift(request: Request) -> Response:
         return await with_status(request, await require_function(function_from_path(request), check_drift))
 
-    async def purge_backlog(request: Request) -> Response:
+    async def delete_backlog(request: Request) -> Response:
         await reject_dry_run(request)
         description = await require_function(function_from_path(request), live_status.describe)
         function = FunctionId.from_json(description)
-        entry = AuditEntry(
-            action="backlog.purge",
-            resource_name=str(function),
-            tenant=function.third_party_id,
-            user=request.state.holder.name or UNNAMED,
-        )
-        async with audit_log.record(entry):
-            queued, overflow, complete = await backlogs.purge(function)
+        queued, overflow, complete = await purge_backlog(backlogs, audit_log, request, function)
         return JSONResponse({"purged": queued + overflow, "overflow": overflow, "complete": complete})
 
     async def replay_test(request: Request) -> Response:
@@ -188,7 +181,7 @@ def endpoints(
         Endpoint("GET", FUNCTION_PATH, get_function),
         Endpoint("GET", f"{FUNCTION_PATH}/trial", replay_test),
         Endpoint("POST", f"{FUNCTION_PATH}/drift", drift),
-        Endpoint("DELETE", f"{FUNCTION_PATH}/backlog", purge_backlog),
+        Endpoint("DELETE", f"{FUNCTION_PATH}/backlog", delete_backlog),
         Endpoint("GET", "/unknown-functions", list_unknown),
         Endpoint("GET", RESTORE_PATH, plan_restoration),
         Endpoint("POST", RESTORE_PATH, restore),
@@ -293,6 +286,20 @@ class LongPoll:
             return description
         finally:
             self._readers -= Counter([tenant])  # This also removes a count of zero.
+
+
+async def purge_backlog(
+    backlogs: Backlogs, audit_log: AuditLog, request: Request, function: FunctionId
+) -> Purged:
+    """Delete the events that wait for a function, with an audit event. Raises PlatformError."""
+    entry = AuditEntry(
+        action="backlog.purge",
+        resource_name=str(function),
+        tenant=function.third_party_id,
+        user=request.state.holder.name or UNNAMED,
+    )
+    async with audit_log.record(entry):
+        return await backlogs.purge(function)
 
 
 async def require_function(function: FunctionId, describe: Describe) -> FunctionJson:

@@ -172,15 +172,27 @@ async def retry_all(
     *,
     dry_run: bool = False,
     after: str = "",
+    seconds: float | None = None,
 ) -> RetryAllJson:
     """Replay a function's dead letters, and retry its failed runs that have none. Raises PlatformError.
 
     `after` is `continue` of an earlier response. It excludes what has failed since the first request.
+    `seconds` replaces RETRY_SECONDS.
     """
     description = await require_function(function, service.live_status.describe)
     token = _TOKEN.fullmatch(after)
     until_ms, place, cursor = token.groups() if token else (int(time.time() * 1000), _PLACES[0], "")
-    retry = _FunctionRetry(service, request, function, description, dry_run, int(until_ms), place, cursor)
+    retry = _FunctionRetry(
+        service,
+        request,
+        function,
+        description,
+        dry_run,
+        int(until_ms),
+        place,
+        cursor,
+        seconds or RETRY_SECONDS,
+    )
     return await retry.run()
 
 
@@ -197,10 +209,11 @@ class _FunctionRetry:
     place: str
     """One of _PLACES, or empty at the end."""
     cursor: str
+    seconds: float
     report: RetryCountsJson = field(
         default_factory=lambda: RetryCountsJson(dead_letters=0, runs=0, failures=[], skipped=[], stopped=None)
     )
-    deadline: float = field(default_factory=lambda: time.monotonic() + RETRY_SECONDS)
+    deadline: float = 0.0
     with_letter: set[str] = field(default_factory=set)
     """The IDs of the runs whose dead letters were seen."""
 
@@ -213,6 +226,7 @@ class _FunctionRetry:
         if not self.dry_run:
             # Dead letters have times in whole seconds. One that fails again must get a later one.
             await asyncio.sleep(min(1, self.until_ms // 1000 + 1 - time.time()))
+        self.deadline = time.monotonic() + self.seconds
         while self.place and not self.report["stopped"] and time.monotonic() < self.deadline:
             try:
                 cursor = await (self._retry_runs() if self.place == _RUNS else self._replay_letters())

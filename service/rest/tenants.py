@@ -1,7 +1,9 @@
 """The endpoints that list, change and delete tenants, and report their usage over a period."""
 
 import asyncio
+import datetime
 from collections import Counter
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -42,9 +44,13 @@ class TenantList:
     settings: AutomationSettings
     usage: TenantUsage
     stored_tokens: StoredTokens
+    usage_reports: UsageReports
 
-    async def read(self, scope: str) -> list[dict[str, Any]]:
-        """Return the tenant of a scope, or all tenants, with quotas and usage. Raises PlatformError."""
+    async def read(self, scope: str, also: Iterable[str] = ()) -> list[dict[str, Any]]:
+        """Return the tenant of a scope, or all tenants, with quotas and usage. Raises PlatformError.
+
+        The tenants in `also` are among all tenants even if they have nothing left.
+        """
         selected, quotas, rates = stages.owner_of(scope), self.usage.quotas, self.service.event_quota.rates()
         tokens = Counter(
             stages.owner_of(token.tenant) for token in (await self.stored_tokens.read_all()).values()
@@ -68,10 +74,26 @@ class TenantList:
             quotas.records.poll()
             usage = self.usage.read(selected)
             known = {*usage, *rates, *tokens, *quotas.records.cached, *self.settings.tenants.quota_overrides}
-            tenants = [selected] if selected else sorted(known - {""})
+            tenants = [selected] if selected else sorted(known.union(also) - {""})
             return [describe(tenant, usage.get(tenant, Counter())) for tenant in tenants]
 
         return await self.service.readers.call(describe_all)
+
+    async def read_usage(
+        self,
+        request: Request,
+        scope: str,
+        since: datetime.datetime | None,
+        until: datetime.datetime | None = None,
+        *,
+        by_function: bool = False,
+    ) -> dict[str, Any]:
+        """Return the usage report of a period, as the request's user may see it. Raises PlatformError."""
+        records = self.usage.quotas.records
+        await records.load()
+        # Operators still see a former tenant's usage, for its last bill.
+        not_before = records.get(request.state.holder.tenant).recreated_at
+        return await self.usage_reports.read(scope, since, until, not_before, by_function=by_function)
 
 
 def endpoints(
@@ -82,10 +104,9 @@ def endpoints(
     stage_manager: StageManager,
     tokens: Tokens,
     signatures: Signatures,
-    usage_reports: UsageReports,
 ) -> list[Endpoint]:
     """Return the endpoints."""
-    settings, records = tenant_list.settings, tenant_list.usage.quotas.records
+    settings = tenant_list.settings
 
     def find_grants(tenant: str) -> list[str]:
         credentials = {
@@ -139,12 +160,9 @@ def endpoints(
         query = parameters.validate(request.query_params, allowed)
         scope = select_tenant(request, query.get("third_party_id", ""))
         since, until = parse_time(query.get("since")), parse_time(query.get("until"))
-        await records.load()
-        # Operators still see a former tenant's usage, for its last bill.
-        not_before = records.get(request.state.holder.tenant).recreated_at
         by_function = query.get("by_function") == "true"
         return JSONResponse(
-            await usage_reports.read(scope, since, until, not_before, by_function=by_function)
+            await tenant_list.read_usage(request, scope, since, until, by_function=by_function)
         )
 
     return [

@@ -75,6 +75,7 @@ def page_paths(world):
         "plan": f"/console/plans/{world.plan_id}",
         "failures": "/console/dead-letters",
         "tenants": "/console/tenants",
+        "suspend": "/console/tenants/acme/suspend",
         "platform": "/console/platform",
         "events": "/console/events",
         "event": "/console/events?type=io.knative.lambda.command.function.deploy&subject=acme/hello",

@@ -17,7 +17,9 @@ async def test_function_page_shows_size_and_age(browser, tmp_path):
     async with serving(world) as server:
         page, complaints = await signed_in(browser, server, "/console/functions/tp1/p1", bypass_csp=True)
         await page.get_by_text("Backlog: 1,240 events, oldest 3m, full").wait_for()
-        await page.get_by_role("region", name="The backlog is full").get_by_text("backlog purge").wait_for()
+        await (
+            page.get_by_role("region", name="The backlog is full").get_by_text("Purge the backlog").wait_for()
+        )
         violations = await accessibility_violations(page)
         await check_layout(page, "backlog")
     await world.close()

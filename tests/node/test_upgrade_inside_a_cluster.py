@@ -93,7 +93,7 @@ def test_upgrade_isolates_its_running_function(
 ) -> None:
     environment, update = stack
     relay = environment.relay
-    update(release, serviceImage=release_image, eventingSharedTriggers="true")
+    update(release, serviceImage=release_image, tenantIsolation="false")
     create_tls_secret(environment.server, environment.namespace)
     address = environment.get("/api/v1/namespaces/{}/services/knative-lambda-builder")["spec"]["clusterIP"]
     relay.target = f"http://{address}"
@@ -107,7 +107,7 @@ def test_upgrade_isolates_its_running_function(
         return environment.read("/functions/acme/legacy")["phase"] == "ready"
 
     with ready_triggers(environment.server, environment.namespace), serving(environment, drain_seconds=10):
-        key = "global/parser/legacy/parser.py"  # Without isolation, that release reads only this location.
+        key = "global/parser/legacy/parser.py"
         environment.storage.put_object(Bucket=environment.buckets.source, Key=key, Body=PUBLISHER.encode())
         environment.send("build.start", "legacy", "acme")
         eventually(is_serving, seconds=240)

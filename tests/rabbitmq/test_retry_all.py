@@ -1,15 +1,19 @@
 """After a burst of failures and a fix, two replicas of the control plane retry all events at once."""
 
 import asyncio
+import re
 from collections import Counter
+from functools import partial
 
 import httpx
 
 from benchmarks.parsers.backend import BLOCK_TYPE
 from benchmarks.parsers.environment import CONTROL_PLANE, start_environment
 from tests.rabbitmq.test_parser_stream import Stream
+from tests.service.console_helpers import form_of
 from tests.support.waiting import eventually_async
 
+CONSOLE_PATH = "/console/functions/shop/parser/retry"
 BURST = 60
 SYNCHRONOUS = 3
 FIXED = """\
@@ -46,6 +50,17 @@ async def test_each_failed_event_runs_once(rabbit, tmp_path):
                     token = report["continue"]
                 return totals
 
+            async def submit_to_both(page):
+                form = form_of(page, CONSOLE_PATH)
+                sent = await asyncio.gather(*(http.post(url + CONSOLE_PATH, data=form) for url in replicas))
+                load = partial(http.get, stream.url + sent[0].headers["location"])
+                return await eventually_async(load, 60, until=lambda page: "In progress" not in page.text)
+
+            async def finish_in_console(page):
+                while "so far" in page.text:
+                    page = await submit_to_both(page)
+                return int(re.search(r"<h1>(\d+) failures retried</h1>", page.text)[1])
+
             for number in range(SYNCHRONOUS):
                 payload = {"block": f"call-{number}", "broken": ["shop"]}
                 assert (await http.post(f"{stream.url}/functions/shop/parser", json=payload)).is_error
@@ -53,11 +68,13 @@ async def test_each_failed_event_runs_once(rabbit, tmp_path):
             counted = await retry(stream.url, dry_run="true")
             assert (counted["dead_letters"], counted["runs"], counted["skipped"]) == (BURST, SYNCHRONOUS, [])
 
-            first, second = await asyncio.gather(
-                *(retry_to_the_end(url, counted["continue"]) for url in replicas)
+            progress = await submit_to_both(await http.get(stream.url + CONSOLE_PATH))
+            in_console, by_api = await asyncio.gather(
+                finish_in_console(progress),
+                retry_to_the_end(replicas[1], counted["continue"]),
             )
 
-            assert first + second == {"dead_letters": BURST, "runs": SYNCHRONOUS}
+            assert in_console + by_api.total() == BURST + SYNCHRONOUS
             await environment.kill(CONTROL_PLANE)
             await environment.start(CONTROL_PLANE)
             assert not +await retry_to_the_end(stream.url, counted["continue"])

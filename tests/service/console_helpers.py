@@ -92,7 +92,7 @@ async def follow(client, page, *links):
 def form_of(page, action):
     """Return the fields of the first form that leads there, as a browser would send them."""
     form = re.search(
-        rf'<form[^>]* action="{re.escape(action)}(?:\?third_party_id=[\w.-]+)?">(.*?)</form>',
+        rf'<form[^>]* action="{re.escape(action)}(?:\?third_party_id=[\w.-]+)?"[^>]*>(.*?)</form>',
         page.text,
         re.DOTALL,
     )[1]

@@ -96,6 +96,20 @@ REQUIRED_PERMISSIONS = {
         POST /console/functions/{third_party_id}/{parser_id}/drift
         GET /console/functions/{third_party_id}/{parser_id}/retry
         POST /console/functions/{third_party_id}/{parser_id}/retry
+        GET /console/functions/{third_party_id}/{parser_id}/move
+        POST /console/functions/{third_party_id}/{parser_id}/move
+        GET /console/functions/{third_party_id}/{parser_id}/pause
+        POST /console/functions/{third_party_id}/{parser_id}/pause
+        GET /console/functions/{third_party_id}/{parser_id}/purge
+        POST /console/functions/{third_party_id}/{parser_id}/purge
+        GET /console/functions/{third_party_id}/{parser_id}/resume
+        POST /console/functions/{third_party_id}/{parser_id}/resume
+        GET /console/tenants/{tenant}/purge
+        POST /console/tenants/{tenant}/purge
+        GET /console/tenants/{tenant}/resume
+        POST /console/tenants/{tenant}/resume
+        GET /console/tenants/{tenant}/suspend
+        POST /console/tenants/{tenant}/suspend
         POST /console/runs/{run_id}/answer
         POST /console/runs/{run_id}/cancel
         POST /console/runs/{run_id}/retry

@@ -151,8 +151,8 @@ async def test_quotas_override_the_stack(world, terminal):
     _, out, _ = await kn("tenant", "set", "acme", "--quota", "functions=default")
     assert out == "tenant acme is active; quota overrides: tokens=unlimited\n"
     page = (await world.api.get("/console/tenants")).text
-    assert "tokens (override)" in page
-    assert "instances (sum of maxReplicas)" in page
+    assert "Tokens (override)" in page
+    assert "Maximum instances" in page
 
 
 async def test_queued_builds_and_jobs_follow_the_record(world):

@@ -193,6 +193,13 @@ document.addEventListener("submit", async (event) => {
   setTimeout(() => pendingForms.delete(form), DOUBLE_CLICK_MS);
 });
 
+/** A bulk action that was confirmed proceeds to its next step. */
+const nextStep = document.querySelector("form[data-continues]");
+if (nextStep) {
+  nextStep.querySelector("button").textContent = "Continuing…";
+  nextStep.requestSubmit();
+}
+
 function showSignInNotice(form) {
   const link = document.createElement("a");
   link.href = "/console";

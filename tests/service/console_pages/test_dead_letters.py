@@ -295,3 +295,16 @@ async def test_confirmation_of_the_oldest_spares_later_dead_letters(client, prog
     assert_shows(await submit_confirmation(client, prompt), "0 events discarded")
 
     assert remaining_ids(program) == ["e-2", "e-3"]
+
+
+async def test_retry_all_of_a_cause_runs_in_steps_and_omits_what_fails_again(client, program, monkeypatch):
+    monkeypatch.setattr("service.console_pages.dead_letters.REPLAYS_PER_STEP", 1)
+    prompt = await follow(client, f"{PATH}?cause=timeout", "Retry all")
+
+    assert_shows(page := await submit_confirmation(client, prompt), "1 event retried so far", "1 remaining")
+    now = datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds")
+    program.store_dead_letter("e-1", code="504", at=now)
+    done = await submit_confirmation(client, page)
+
+    assert ("2 events retried" in done.text, "Continue" in done.text) == (True, False)
+    assert [event["id"] for event in program.sent] == ["e-1", "e-2"]

@@ -159,3 +159,20 @@ async def test_reader_is_not_offered_the_editor(mia, shopping):
 
     assert_shows(page := await mia.get(PAGE), "View the last failure", "Quotas")
     assert "Edit the code" not in page.text
+
+
+async def test_retry_all_adds_up_its_steps_also_after_a_reload(mia, shopping, monkeypatch):
+    monkeypatch.setattr("service.console_pages.retries.STEP_SECONDS", 0.2)
+    set_function_response(shopping, 422, error={"code": "RUNTIME_ERROR", "message": "still\nbroken"})
+    call = shopping.functions.call
+    shopping.functions.call = lambda *args, **options: time.sleep(0.2) or call(*args, **options)
+
+    page = await submit_confirmation(mia, await mia.get(f"{PAGE}/retry"))
+    assert_shows(page, "retried so far", "remaining", "data-continues")
+    while "Continue" in page.text:
+        await submit_confirmation(mia, page)  # The user reloads before its response arrives.
+        page = await submit_confirmation(mia, await mia.get(page.url))
+
+    assert_shows(page, "3 failures retried", "3 failed or skipped")
+    assert page_text(page).count("failed again: still broken") == 3
+    assert sorted(orders(shopping)) == [10451, 10467, 10489]
