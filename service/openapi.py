@@ -1,5 +1,6 @@
 """Serves openapi.yaml at /openapi.json, with the current version.
 
+`make docs` generates that file from openapi.in.yaml and `automation.api_types`.
 Tests compare its paths with the application's routes, and the application's responses with its schemas.
 """
 

@@ -1,9 +1,12 @@
 """The types of the JSON that the REST API returns for functions, runs, plans and builds.
 
 The control plane builds these documents, and the console and the CLI read them, so mypy checks both sides
-against one definition. A test compares the types with service/openapi.yaml. They are plain dictionaries at
-run time, and this package imports only the standard library, so that the CLI starts fast.
+against one definition. They are plain dictionaries at run time, and this package imports only the standard
+library, so that the CLI starts fast.
 
-A CLI may talk to the previous release, so it reads the keys that this release has added with `get`.
-Times are RFC 3339 in UTC.
+`make docs` generates the schemas in service/openapi.yaml from the types. The docstrings of classes and keys
+become their descriptions, so write them for the API's users. A key is required unless it is `NotRequired`,
+which it must be if any route or any reader's permissions omit it.
+
+A client may talk to the previous release. Mark a key that this release adds as `New`, and read it with `get`.
 """

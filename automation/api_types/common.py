@@ -1,8 +1,16 @@
 """The keys that several documents share."""
 
-from typing import Any, TypedDict
+from typing import Annotated, Any, TypedDict
 
-ConfigurationJson = dict[str, Any]
+from automation.api_types.annotations import Schema
+
+ConfigurationJson = Annotated[
+    dict[str, Any],
+    Schema(
+        description="The settings that a function sets explicitly. "
+        "The environment's defaults apply to all others."
+    ),
+]
 """The fields of `automation.events.configuration.Configuration` that a function sets.
 
 The keys are derived from that class, so that a new setting is declared only there.
@@ -27,7 +35,7 @@ class AuditListJson(PageJson):
 
 
 class CommitJson(TypedDict):
-    """The Git commit of a revision's code."""
+    """A Git commit, as the sender of a deployment has reported it."""
 
     id: str
     author: str

@@ -1,9 +1,10 @@
 """Plans, pending approvals, and the replies to events that change a function."""
 
 from collections.abc import Mapping
-from typing import Any, Literal, NotRequired, TypedDict
+from typing import Annotated, Any, Literal, NotRequired, TypedDict
 
-from automation.api_types.common import ConfigurationJson, OwnedJson, PageJson
+from automation.api_types.annotations import Count, Schema, Time, closed
+from automation.api_types.common import ConfigurationJson, OwnedJson
 from automation.api_types.rollouts import RolloutJson
 
 Effect = Literal["none", "record", "function"]
@@ -88,14 +89,19 @@ class QuotaIncreaseJson(TypedDict):
 
 
 class PlanJson(TypedDict, total=False):
-    """The keys of a plan. The dry run of an event that changes no function has only a few of them."""
+    """What an event would change.
+
+    A sender without the `read` permission gets null or an empty value for most properties. The dry run of an
+    event that changes no function has only a few of them.
+    """
 
     event_id: str
     plan_id: str
     phase_before: str
     phase_after: str
     configuration: ConfigurationChangeJson | None
-    reply: "ReplyJson"
+    reply: Annotated["ReplyJson", Schema(type="object")]
+    """The status, the message and the additional properties of the reply that the event would get."""
     base_version: str
     changes: dict[str, int]
     steps: list[PlanStepJson]
@@ -103,7 +109,11 @@ class PlanJson(TypedDict, total=False):
     rights_gained: list[str]
     rights_lost: list[str]
     effect: Effect
+    """What the event changes. `function` means what runs or is pending. `record` means only stored details,
+    such as the function's application. Only an event with the effect `none` can be omitted.
+    """
     quotas: dict[str, QuotaIncreaseJson]
+    """The quotas whose usage the event increases, by name."""
     summary: list[SummaryLineJson]
     code: CodeChangeJson | None
     stable_code: CodeChangeJson | None
@@ -115,7 +125,8 @@ class PlanJson(TypedDict, total=False):
     upgrade_only: bool
     can_be_tried: bool
     widens_access: str | None
-    expires_at: str
+    expires_at: Time
+    """Present if the plan is pending approval."""
 
 
 class ReplyJson(PlanJson):
@@ -137,30 +148,48 @@ class ReplyJson(PlanJson):
     url: NotRequired[str]
 
 
+@closed
 class PendingApprovalJson(TypedDict):
-    """An event that waits for approval, and a summary of its plan."""
+    """An event whose plan is pending approval."""
 
     plan_id: str
     event_id: str
     source: str
     type: str
     parked_by: str | None
+    """Name of the token that sent the event."""
     gates: list[str]
+    """Names of the approval gates that require the approval."""
     outdated: bool
-    parked_at: str
-    expires_at: str
-    changes: dict[str, int]
+    """Whether the function has changed since the plan was made. If so, the event must be planned again."""
+    parked_at: Time
+    expires_at: Time
+    """When the plan expires. An expired plan counts as rejected."""
+    changes: dict[str, Count]
+    """Number of steps by operation."""
     steps: list[str]
+    """The first 20 steps, each as `op type name`."""
     rights_gained: list[str]
     summary: list[str]
+    """The first 20 lines of the plan summary, each as `topic: text`."""
     approve: str
+    """Instructions for approving the plan."""
 
 
+@closed
 class PendingPlanJson(OwnedJson, PendingApprovalJson):
     """An entry of the list of pending plans."""
 
 
-class PlanListJson(PageJson):
+_Continue = Annotated[
+    Annotated[str, Schema(pattern="^[0-9]{8}T[0-9]{6}Z(/[A-Za-z0-9._-]{1,63}){3}$")] | None,
+    Schema(description="The `continue` token for the next page; null on the last page."),
+]
+_PageJson = TypedDict("_PageJson", {"count": Count, "continue": _Continue})
+
+
+@closed
+class PlanListJson(_PageJson):
     """The response of `GET /plans`."""
 
     plans: list[PendingPlanJson]

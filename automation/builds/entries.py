@@ -18,7 +18,7 @@ from dataclasses import dataclass, fields, replace
 from itertools import groupby
 from typing import Any, Final, NamedTuple
 
-from automation.api_types.builds import BuildJson, ScanJson
+from automation.api_types.builds import BuildJson, BuildSummaryJson, ScanJson
 from automation.concurrency.listings import ReadableBucket, TimeIndex
 from automation.events import model
 from automation.events.model import FunctionId
@@ -126,8 +126,8 @@ class Entry:
         names = (self.third_party_id, self.parser_id, self.build_id, self.job_name)
         return INDEX.keys_for(f"{countdown:014d}/{'/'.join(names)}/{self.status if self.ended else _STARTED}")
 
-    def as_json(self) -> BuildJson:
-        """Return the build as JSON for the REST API."""
+    def as_summary_json(self) -> BuildSummaryJson:
+        """Return the build without its large fields, for lists."""
         return {
             "build_id": self.build_id,
             "job_name": self.job_name,
@@ -144,11 +144,17 @@ class Entry:
             "reason": self.reason,
             "message": self.message,
             "exit_code": self.exit_code,
+            "image_bytes": self.image_bytes,
+            "reused_image": self.reused_image,
+        }
+
+    def as_json(self) -> BuildJson:
+        """Return the build as JSON for the REST API."""
+        return {
+            **self.as_summary_json(),
             "logs_preview": self.logs_preview,
             "pod_events": self.pod_events,
-            "image_bytes": self.image_bytes,
             "scan": self.scan,
-            "reused_image": self.reused_image,
         }
 
 

@@ -10,7 +10,7 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.api_types.builds import BuildJson, BuildListJson, BuildOutcomeJson
+from automation.api_types.builds import BuildListJson, BuildOutcomeJson
 from automation.builds.entries import STATUSES, Entry
 from automation.builds.logs import LogChunk
 from automation.builds.queries import DEFAULT_LIMIT, MAX_LIMIT, BuildQueries, Query
@@ -69,7 +69,7 @@ def endpoints(
         page = await builds.list(query)
         body: BuildListJson = {
             "success": True,
-            "builds": [_summarize(build) for build in page.builds],
+            "builds": [build.as_summary_json() for build in page.builds],
             "count": len(page.builds),
             "complete": page.is_complete,
             "limit": query.limit,
@@ -192,13 +192,6 @@ async def _send_command(
     incoming = parse_received(Received(attributes, {**ids, **data}, "binary"), context)
     command, reply = await service.cloud_events.process(incoming, context)
     return reply_body(command.meta, reply, context.trace_id)
-
-
-def _summarize(build: Entry) -> BuildJson:
-    """Return a build without its large fields, for lists."""
-    summary = build.as_json()
-    del summary["logs_preview"], summary["pod_events"], summary["scan"]
-    return summary
 
 
 def _format_events(chunk: LogChunk) -> str:

@@ -16,7 +16,8 @@ from automation.builds.entries import STATUSES
 from automation.events.types import TYPES
 from automation.function_stacks import function_list
 from automation.functions.state import Phase
-from service import VERSION, asyncapi
+from automation.schemas import definition
+from service import VERSION, asyncapi, openapi
 from tests.service.clients import error_text
 from tests.service.messages import START
 
@@ -50,6 +51,16 @@ async def test_openapi_matches_routes(serve):
             code.MAX_LIMIT,
         )
         assert schemas[name]["enum"] == values
+
+
+def test_deployment_has_the_sections_and_sources_of_its_event_schema():
+    described = json.loads(openapi.document_json())["components"]["schemas"]
+    sections = definition("function")["properties"]["spec"]["properties"]
+    source_keys = {key for source in sections["source"]["oneOf"] for key in source["properties"]}
+    legacy_names = {"answers", "calls", "eventing", "try"}
+
+    assert described["FunctionSpec"]["properties"].keys() == sections.keys() - legacy_names
+    assert described["FunctionSource"]["properties"].keys() == source_keys
 
 
 @pytest.fixture(scope="module")

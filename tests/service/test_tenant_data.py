@@ -22,15 +22,16 @@ from kn_lambda import Client, InvalidRequest, InvocationFailed
 from runtimes.python.wrapper.publishing import encode_event
 from runtimes.python.wrapper.replies import _as_response
 from runtimes.python.wrapper.results import to_json
+from service import openapi
 from service.http.event_data import parse_structured
 from tests.automation.fakes import RESPONSE_HEADERS, Broker
 from tests.automation.outbox_harness import NEVER_OPEN
 from tests.automation.tables import cases
 from tests.service.messages import CALL, START, TYPE_PREFIX, binary, event, raw, structured, with_headers
 from tests.service.rest_harness import TOKEN, client_of, serving
-from tests.service.test_api_types import SCHEMAS
 from tests.service.test_size_limits import NOW, deliver, parse, start_event_of
 
+SCHEMAS = json.loads(openapi.document_json())["components"]["schemas"]
 MINED, SUCCESS = "block.mined", f"{TYPE_PREFIX}response.success"
 
 

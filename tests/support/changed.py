@@ -33,7 +33,6 @@ AGREEMENT_TESTS = (
     "tests/automation/schemas/test_schemas.py",
     "tests/automation/schemas/test_schema_agreement.py",
     "tests/service/test_documents.py",
-    "tests/service/test_api_types.py",
     "tests/components/settings/test_values.py",
     "tests/pulumi_resource/test_inputs.py",
 )
