@@ -147,8 +147,11 @@ def failing_callback_conditions(tenant: str, waiting: WaitingOutcomes) -> Iterat
 
 
 def _build_purge_remedy(tenant: str) -> Remedy:
-    command = f"backlog purge --outcomes {tenant}"
-    return Remedy(label="Purge the tenant's outcomes", command=command, page=f"tenants/{tenant}/purge")
+    return Remedy(
+        label="Purge the tenant's outcomes",
+        command=f"backlog purge --outcomes {tenant}",
+        page=f"tenants/{tenant}/purge",
+    )
 
 
 def _is_late(tenant: str, waiting: WaitingOutcomes) -> bool:

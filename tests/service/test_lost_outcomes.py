@@ -41,14 +41,15 @@ def store_invocation(program):
 
 @cases(gone=("400", 0), waiting=("503", 1))
 async def test_share_discards_only_an_outcome_that_its_receiver_never_wants(status, kept, world, program):
-    program.configure(DLQ_MAX_LENGTH="2")
+    program.configure(DLQ_MAX_LENGTH="3")
     store_invocation(program)
+    program.store_dead_letter("custom", type="order.paid", thirdpartyid="acme")
     assert await list_tenants(world, program) == []
 
     letter = binary(SUCCESS, {}, source="function", thirdpartyid="acme..staging", knativeerrorcode=status)
     assert (await Client(program.app).post_event(letter, "/")).status_code == 202
 
-    assert (len(list(program.folder.glob("*.json"))), await list_tenants(world, program)) == (1 + kept, [])
+    assert (len(list(program.folder.glob("*.json"))), await list_tenants(world, program)) == (2 + kept, [])
 
 
 @cases(

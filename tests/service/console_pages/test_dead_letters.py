@@ -286,7 +286,7 @@ async def test_status_counts_no_fewer_failures_than_the_queue(client, world, pro
 
 
 async def test_confirmation_of_the_oldest_spares_later_dead_letters(client, program, monkeypatch):
-    monkeypatch.setitem(dead_letters.MAX_PER_ACTION, "purge", 1)
+    monkeypatch.setattr(dead_letters, "MAX_COUNT", 1)
     prompt = await client.get(f"{PATH}/purge?cause=timeout")
     assert_shows(prompt, "Only the oldest 1 of 2 events")
     assert form_of(prompt, f"{PATH}/purge?cause=timeout")["until"].startswith("2026-01-31T12:00:00")
