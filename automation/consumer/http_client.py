@@ -5,11 +5,14 @@ those, which takes most of their CPU time. llhttp parses the responses.
 """
 
 import asyncio
+import contextlib
+import fcntl
 import functools
 import logging
 import re
 import socket
 import ssl
+import termios
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final, NamedTuple, cast
 from urllib.parse import urlsplit
@@ -28,6 +31,8 @@ TOO_LARGE: Final = f"the response is larger than {MAX_BODY_BYTES} bytes".encode(
 _MEMORY_POLL_SECONDS: Final = 0.05
 _IDLE_SECONDS: Final = 4.0
 """Unused connections are closed before a server does so. Node.js does after five seconds."""
+_FUNCTION_IDLE_SECONDS: Final = 50.0
+"""One connection to each function stays open between slow events. Gateways allow at least a minute."""
 _HEADER_NAMES: Final = re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]*")
 _MIN_FINAL_STATUS: Final = 200
 _DEAD_PEER_SECONDS: Final = 10
@@ -90,13 +95,15 @@ class _Connection(asyncio.BufferedProtocol):
         self._memory = memory
         self._buffer = buffer
         self.idle_since = 0.0
+        self.is_unsent = False
+        """Whether the peer is known to have closed the connection before it had the whole request."""
         self.transport: asyncio.Transport
         self._parser = httptools.HttpResponseParser(self)
         self._response: asyncio.Future[HttpResponse] | None = None
         self._status = self._size = 0
         self._headers: dict[str, str] = {}
         self._body = bytearray()
-        self._tenant = ""
+        self.tenant = ""
         self._owner: asyncio.Task[Any] | None = None
         self._reserved_bytes = FREE_BYTES
         self._memory_poll: asyncio.TimerHandle | None = None
@@ -106,7 +113,7 @@ class _Connection(asyncio.BufferedProtocol):
     async def send(
         self, head: bytes, body: bytes | StreamedBody, seconds: float, tenant: str
     ) -> HttpResponse:
-        self._tenant, self._owner = tenant, asyncio.current_task()
+        self.tenant, self._owner = tenant, asyncio.current_task()
         self._reserved_bytes = FREE_BYTES if tenant else MAX_BODY_BYTES
         loop = asyncio.get_running_loop()
         response: asyncio.Future[HttpResponse] = loop.create_future()
@@ -158,7 +165,7 @@ class _Connection(asyncio.BufferedProtocol):
             size = min(self._size - len(self._body) + int(length), MAX_BODY_BYTES)
         else:
             size = MEDIUM_BYTES if self._size < MEDIUM_BYTES else MAX_BODY_BYTES
-        if self._memory.reserve(self._tenant, size, self._owner):
+        if self._memory.reserve(self.tenant, size, self._owner):
             self._reserved_bytes = size
             self.transport.resume_reading()
         else:
@@ -192,7 +199,7 @@ class _Connection(asyncio.BufferedProtocol):
             return
         self._size += nbytes
         if self._size > MAX_BODY_BYTES:  # Before parsing, because this data may complete the response.
-            logger.warning("discarded a response of more than %d bytes from %s", MAX_BODY_BYTES, self._tenant)
+            logger.warning("discarded a response of more than %d bytes from %s", MAX_BODY_BYTES, self.tenant)
             self._finish(HttpResponse(self._status, {}, TOO_LARGE))
             self.transport.abort()
             return
@@ -205,7 +212,15 @@ class _Connection(asyncio.BufferedProtocol):
         elif self._response and self._reserved_bytes <= min(self._size, MAX_BODY_BYTES - 1):
             self._read_in_turn()
 
+    def eof_received(self) -> None:
+        # The packet that closes a connection acknowledges everything that the peer has received.
+        if self._response and not self._size and _has_unacknowledged_data(self.transport):
+            self.is_unsent = True
+            self.transport.abort()
+
     def connection_lost(self, exc: Exception | None) -> None:
+        if self._response and not self._size and isinstance(exc, BrokenPipeError):
+            self.is_unsent = True
         has_length = "content-length" in self._headers or "transfer-encoding" in self._headers
         if self._status and not has_length and exc is None:
             self._finish(HttpResponse(self._status, self._headers, bytes(self._body)))
@@ -275,11 +290,16 @@ class HttpClient:
         origin, start = _parse_url(method, url)
         lines = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
         head = f"{start}{lines}content-length: {_measure(body)}\r\n\r\n".encode("latin-1")
-        try:
-            connection = self._take_idle(origin) or await self._connect(origin, seconds)
-        except OSError as error:
-            return HttpResponse(0, {}, f"cannot connect to {origin.host}:{origin.port}: {error!r}".encode())
-        response = await connection.send(head, body, seconds, tenant)
+        if connection := self._take_idle(origin):
+            response = await connection.send(head, body, seconds, tenant)
+        # A request that may have arrived is not sent again here, because its handler may have run.
+        if not connection or connection.is_unsent:
+            try:
+                connection = await self._connect(origin, seconds)
+            except OSError as error:
+                reason = f"cannot connect to {origin.host}:{origin.port}: {error!r}"
+                return HttpResponse(0, {}, reason.encode())
+            response = await connection.send(head, body, seconds, tenant)
         if not connection.transport.is_closing():
             self._put_idle(origin, connection)
         return response
@@ -288,7 +308,10 @@ class HttpClient:
         """Close the idle connections."""
         if self._cleanup:
             self._cleanup.cancel()
-            self._close_idle(0)
+        idle, self._idle, self._cleanup = self._idle, {}, None
+        for connections in idle.values():
+            for connection in connections:
+                connection.transport.abort()
 
     async def _connect(self, origin: _Origin, seconds: float) -> _Connection:
         connect = functools.partial(
@@ -312,22 +335,29 @@ class HttpClient:
         loop = asyncio.get_running_loop()
         connection.idle_since = loop.time()
         self._idle.setdefault(origin, []).append(connection)
-        self._cleanup = self._cleanup or loop.call_later(
-            _IDLE_SECONDS / 2, self._close_idle, _IDLE_SECONDS / 2
-        )
+        self._cleanup = self._cleanup or loop.call_later(_IDLE_SECONDS / 2, self._close_expired)
 
-    def _close_idle(self, seconds: float) -> None:
-        """Close the connections that have been idle for this long."""
+    def _close_expired(self) -> None:
+        """Close the connections that would have been idle for too long at the next call."""
         idle, self._idle, self._cleanup = self._idle, {}, None
-        loop = asyncio.get_running_loop()
+        loop, interval = asyncio.get_running_loop(), _IDLE_SECONDS / 2
+        next_call_at = loop.time() + interval
         for origin, connections in idle.items():
             for connection in connections:
-                if loop.time() - connection.idle_since >= seconds:
+                is_kept = connection.tenant and connection is connections[-1]
+                limit = _FUNCTION_IDLE_SECONDS if is_kept else _IDLE_SECONDS
+                if next_call_at - connection.idle_since >= limit:
                     connection.transport.abort()
                 else:
                     self._idle.setdefault(origin, []).append(connection)
         if self._idle:
-            self._cleanup = loop.call_later(seconds, self._close_idle, seconds)
+            self._cleanup = loop.call_later(interval, self._close_expired)
+
+
+def _has_unacknowledged_data(transport: asyncio.Transport) -> bool:
+    with contextlib.suppress(OSError):  # Only Linux tells.
+        return any(fcntl.ioctl(transport.get_extra_info("socket").fileno(), termios.TIOCOUTQ, bytes(4)))
+    return False
 
 
 def _measure(body: bytes | StreamedBody) -> int:

@@ -320,6 +320,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         report_context=bool(settings.delivery.scheduler_uri),
         report_refused=settings.function_report_refused and not settings.checks_events_of(state.function),
         sends_records=records is RecordSupport.KNOWN,
+        polls_rarely=bool(deployment.polls_rarely),
         variables=tuple(variables.items()),
         secret_variables=tuple((name, *reference) for name, reference in secrets.items()),
         schedules=tuple(

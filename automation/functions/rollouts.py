@@ -118,6 +118,7 @@ def append(transition: Transition, state: FunctionState, deployment: Deployment)
         ready_at=None,
         failure="",
         is_abandoned=False,
+        polls_rarely=True,
     )
     # Knative creates no new revision for an unchanged template, and the old instances would keep their old
     # Secret values.

@@ -264,6 +264,8 @@ class Deployment:
     """Whether the image sends invocation records. None if an earlier release deployed it."""
     redacts_secrets: bool | None = None
     """Whether its wrapper needs the names of secrets. Others get none, so an upgrade creates no revisions."""
+    polls_rarely: bool | None = None
+    """None if an earlier release deployed it. Its template then stays, because a change is a new revision."""
     proxy: Proxy | None = None
     """The proxy in front of a Dockerfile's program. The handler remains `Dockerfile`."""
     deployed_at: datetime.datetime

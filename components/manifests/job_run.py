@@ -24,6 +24,7 @@ from components.manifests.function import (
     NUMBER,
     PORT,
     FunctionArgs,
+    build_health_check,
     build_tmp_volume,
     container,
     environment,
@@ -201,13 +202,16 @@ def _function(args: RunArgs) -> Manifest:
     devices = {name: str(count) for name, count in args.devices}
     limits = resources((args.cpu, args.memory), (args.cpu, args.memory))
     base = container(replace(function, tmp_volume=True))  # A Job gains little from starting 0.3 s sooner.
-    check = {key: value for key, value in base.pop("readinessProbe").items() if not key.endswith("Threshold")}
-    del base["envFrom"]
+    del base["envFrom"], base["readinessProbe"]
     return {
         **base,
         "restartPolicy": "Always",
         "env": list({entry["name"]: entry for entry in entries}.values()),
-        "startupProbe": {**check, "failureThreshold": START_SECONDS},
+        "startupProbe": {
+            **build_health_check(function),
+            "periodSeconds": 1,
+            "failureThreshold": START_SECONDS,
+        },
         "resources": {key: {**value, **devices} for key, value in limits.items()},
     }
 

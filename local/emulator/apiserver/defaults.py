@@ -58,6 +58,10 @@ def _revision_spec(path: str) -> Defaults:
         (path, {"containerConcurrency": 0, "timeoutSeconds": 300, "enableServiceLinks": False}),
         (f"{path}.containers.*", {"resources": {}, "readinessProbe": {"tcpSocket": {"port": 0}}}),
         (f"{path}.containers.*.readinessProbe", {"successThreshold": 1}),
+        (
+            f"{path}.containers.*.readinessProbe",
+            lambda probe: {"timeoutSeconds": 1, "failureThreshold": 3} if probe.get("periodSeconds") else {},
+        ),
     ]
 
 

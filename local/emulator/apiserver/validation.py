@@ -53,6 +53,7 @@ _MAX_ANNOTATIONS_BYTES, _MAX_DATA_BYTES = 256 << 10, 1 << 20
 
 _POD_SPECS = {kinds.POD: "spec", kinds.JOB: "spec.template.spec", kinds.DEPLOYMENT: "spec.template.spec"}
 _REVISION_SPECS = {kinds.KSERVICE: "spec.template.spec", kinds.REVISION: "spec"}
+_BURST_CAPACITY = "autoscaling.knative.dev/target-burst-capacity"
 _ROLES = {kinds.ROLEBINDING: ("ClusterRole", "Role"), kinds.CLUSTERROLEBINDING: ("ClusterRole",)}
 """The kinds that a binding may refer to.
 
@@ -178,10 +179,25 @@ def _emulate_webhooks(kind: Kind, obj: Json, live: Json | None) -> None:
         containers = at(obj, f"{path}.containers")
         if not containers or not all(container.get("image") for container in containers):
             raise _denied(kind, f"missing field(s): {path}.containers, each with an image")
+        for problem in _check_revision(at(obj, path.removesuffix(".spec")) if "." in path else obj):
+            raise _denied(kind, problem)
     if kind is kinds.TRIGGER and not (at(obj, "spec.subscriber.ref") or at(obj, "spec.subscriber.uri")):
         raise _denied(kind, "expected at least one, got none: spec.subscriber.ref, spec.subscriber.uri")
     if kind is kinds.TRIGGER and live and at(live, "spec.broker") != at(obj, "spec.broker"):
         raise _denied(kind, "Immutable fields changed: spec.broker")
+
+
+def _check_revision(revision: Json) -> Iterator[str]:
+    """Yield what Knative rejects in the readiness probes and the burst capacity of a revision or template."""
+    for path, probe in iter_matches(revision, "spec.containers.*.readinessProbe"):
+        for name in ("periodSeconds", "failureThreshold", "timeoutSeconds"):
+            if probe.get(name, 0) < 0:
+                yield f"{probe[name]} is out of bounds: {path}.{name}"
+            if probe.get(name) and not probe.get("periodSeconds"):
+                yield f"{name} is disallowed when periodSeconds is zero: {path}.{name}"
+    capacity = at(revision, "metadata.annotations", {}).get(_BURST_CAPACITY, "0")
+    if not re.fullmatch(r"-1|\d+(\.\d+)?", capacity):
+        yield f"invalid value: {capacity}: metadata.annotations.{_BURST_CAPACITY}"
 
 
 def _denied(kind: Kind, message: str) -> ApiError:

@@ -15,6 +15,8 @@ from local.emulator.objects import Json
 FAST_SECONDS = 0.01
 """The delay between probes of a container that has never been ready."""
 _FAST_ATTEMPTS = 500
+_SLOW_SECONDS = 1.0
+"""The delay after that many attempts."""
 _HEAD_BYTES = 65536
 
 Exec = Callable[[list[str]], Awaitable[int]]
@@ -137,7 +139,9 @@ def _period(probe: Json) -> float:
 
 def _pause(probe: Json, attempts: int) -> float:
     # Each exec probe starts a process. A socket probe takes 0.1 ms.
-    return _period(probe) if "exec" in probe or attempts > _FAST_ATTEMPTS else FAST_SECONDS
+    if "exec" in probe:
+        return _period(probe)
+    return _SLOW_SECONDS if attempts > _FAST_ATTEMPTS else FAST_SECONDS
 
 
 async def check(probe: Json, target: Target) -> str | None:

@@ -2,12 +2,14 @@
 
 import asyncio
 import contextlib
+import os
 import socket
 import sys
 import time
 
 import pytest
 import pytest_asyncio
+import uvloop
 
 from automation.consumer import http_client
 from automation.consumer.http_client import HttpClient
@@ -40,11 +42,12 @@ async def exchange():
     async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
         url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
 
-        async def run(*parts_of_responses):
+        async def run(*parts_of_responses, tenant=""):
             scripts.extend(parts_of_responses)
-            responses = [await client.request("POST", url, {}, b"", 20) for _ in parts_of_responses]
+            responses = [await client.request("POST", url, {}, b"", 20, tenant) for _ in parts_of_responses]
             return responses, len(connections)
 
+        run.connections = connections
         yield run
         client.close()
         await close_connections()
@@ -88,16 +91,70 @@ async def test_times_out(exchange):
 
 
 @pytest.mark.virtual_clock
-@pytest.mark.parametrize(("idle_seconds", "connections"), [(1.9, 1), (4, 2)])
+@pytest.mark.parametrize(
+    ("tenant", "idle_seconds", "connections"), [("", 1.9, 1), ("", 4, 2), ("acme", 47, 1), ("acme", 50, 2)]
+)
 async def test_idle_connection_is_not_reused_when_its_server_may_close_it(
-    idle_seconds, connections, exchange
+    tenant, idle_seconds, connections, exchange
 ):
-    await exchange([OK])
+    await exchange([OK], tenant=tenant)
     await asyncio.sleep(idle_seconds)
 
-    _, opened = await exchange([OK])
+    _, opened = await exchange([OK], tenant=tenant)
 
     assert opened == connections
+
+
+@pytest.mark.virtual_clock
+async def test_only_one_connection_to_a_function_outlasts_a_burst(exchange):
+    await asyncio.gather(*(exchange([OK], tenant="acme") for _ in range(3)))
+
+    await asyncio.sleep(10)
+
+    assert sorted(writer.is_closing() for writer in exchange.connections) == [False, True, True]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells what a peer has acknowledged")
+@pytest.mark.parametrize(
+    "new_loop", [asyncio.new_event_loop, uvloop.new_event_loop], ids=["asyncio", "uvloop"]
+)
+@pytest.mark.parametrize("kind", ["small", "large", "streamed"])
+def test_request_that_crosses_the_closing_of_an_idle_connection_arrives_once(kind, new_loop):
+    data, received, writers = bytes(10 if kind == "small" else 3_000_000), [], []
+
+    async def read(offset):
+        return data[offset : offset + 100_000]
+
+    async def serve(reader, writer):
+        writers.append(writer)
+        await reader.readuntil(b"\r\n\r\n")
+        received.append(await reader.readexactly(len(data)))
+        writer.write(OK)
+
+    async def post_twice():
+        body = http_client.StreamedBody(len(data), read) if kind == "streamed" else data
+        async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+            url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+            with contextlib.closing(HttpClient()) as client:
+                await client.request("POST", url, {}, body, 20, "acme")
+                # The event loop does not run before the next request, so the client has not noticed this.
+                with socket.socket(fileno=os.dup(writers[0].get_extra_info("socket").fileno())) as peer:
+                    peer.shutdown(socket.SHUT_RDWR)
+                response = await client.request("POST", url, {}, body, 20, "acme")
+            for writer in writers:
+                writer.transport.abort()
+            return response
+
+    with asyncio.Runner(loop_factory=new_loop) as runner:
+        response = runner.run(post_twice())
+
+    assert (response.status, received == [data, data], len(writers)) == (200, True, 2)
+
+
+async def test_request_that_has_arrived_on_a_reused_connection_is_not_sent_again(exchange):
+    (_, unanswered), opened = await exchange([OK], [CLOSE], tenant="acme")
+
+    assert (unanswered.status, opened) == (0, 1)
 
 
 @pytest.mark.parametrize("excess", [1, 2**20], ids=["in the last read", "earlier"])

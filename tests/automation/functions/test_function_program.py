@@ -29,9 +29,8 @@ TRUSTING = TenantSettings(isolation=False)
 
 
 def args(config=SETTINGS, **configuration):
-    return function_args(
-        STATE, replace(DEPLOYMENT, spec=Spec(configuration=Configuration(**configuration))), config
-    )
+    spec = Spec(configuration=Configuration(**configuration))
+    return function_args(STATE, replace(DEPLOYMENT, spec=spec, polls_rarely=True), config)
 
 
 def test_environment_secrets_cache_and_collector_are_applied():
@@ -148,9 +147,16 @@ def test_reports_scheduling_and_admission_failures():
     )
 
 
-@cases(unset=(None, None), direct=(0, "0"))
-def test_target_burst_capacity_is_set_only_on_request(capacity, annotation):
-    metadata = knative_service(args(target_burst_capacity=capacity))["spec"]["template"]["metadata"]
+@cases(
+    default=({}, "-1"),
+    direct=({"target_burst_capacity": 0}, "0"),
+    room_for_210=({"max_scale": 21}, "-1"),
+    room_for_220=({"max_scale": 22}, None),
+    low_target=({"max_scale": 22, "target_concurrency": 5}, "-1"),
+    unlimited_concurrency=({"container_concurrency": 0}, None),
+)
+def test_scraping_ends_only_where_the_activator_stays_in_the_path(settings, annotation):
+    metadata = knative_service(args(**settings))["spec"]["template"]["metadata"]
     assert metadata["annotations"].get("autoscaling.knative.dev/target-burst-capacity") == annotation
 
 

@@ -112,6 +112,7 @@ def test_service_is_private_unprivileged_and_scales_to_zero():
             autoscaling.knative.dev/min-scale: "0"
             autoscaling.knative.dev/max-scale: "10"
             autoscaling.knative.dev/scale-down-delay: 30s
+            autoscaling.knative.dev/target-burst-capacity: "-1"
             cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
         spec containerConcurrency: 10
         spec timeoutSeconds: 90
@@ -125,7 +126,10 @@ def test_service_is_private_unprivileged_and_scales_to_zero():
               ports: [{{name: http1, containerPort: 8080}}]
               envFrom: [configMapRef: {{name: lambda-tp1-p1-config}}]
               readinessProbe:
-                  {{httpGet: {{path: /health, port: 8080}}, periodSeconds: 1, failureThreshold: 30}}
+                  httpGet: {{path: /health, port: 8080}}
+                  periodSeconds: 5
+                  timeoutSeconds: 5
+                  failureThreshold: 6
               resources: {{requests: {{cpu: 100m, memory: 128Mi}}, limits: {{cpu: "1", memory: 512Mi}}}}
               securityContext: {RESTRICTED}
               volumeMounts: [{{name: tmp, mountPath: /tmp}}]

@@ -220,7 +220,8 @@ FIELDS: Final = {
         "scaling.targetBurstCapacity",
         "scaling: {targetBurstCapacity: 0}",
         "../reference/scaling.md#bypass-the-activator",
-        default="Knative's setting, 211 unless the cluster changes it",
+        default="always through the activator if `maxReplicas` instances take fewer than 211 requests; "
+        "otherwise Knative's setting",
     ),
     "http": Field("none; only a web application serves every request", "http: {}", "web-functions.md"),
     **_scalar("http.public", "http: {public: true}", "public-functions.md", default="`false`"),

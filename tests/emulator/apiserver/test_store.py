@@ -98,6 +98,34 @@ def test_objects_are_copied_and_share_revision_counter():
     assert "field is immutable" in rejection(patch, store, POD, spec={"restartPolicy": "Never"})
 
 
+def apply_revision_template(probe, burst_capacity="-1"):
+    template = {
+        "metadata": {"annotations": {"autoscaling.knative.dev/target-burst-capacity": burst_capacity}},
+        "spec": {"containers": [{"image": "x:1", "readinessProbe": {"tcpSocket": {"port": 80}, **probe}}]},
+    }
+    service = Store().apply(KSERVICE, "default", "a", {"spec": {"template": template}}, Write("one"))
+    return service["spec"]["template"]["spec"]["containers"][0]["readinessProbe"]
+
+
+def test_readiness_probe_with_a_period_gets_the_defaults_of_kubernetes():
+    probe = apply_revision_template({"periodSeconds": 5})
+
+    assert (probe["timeoutSeconds"], probe["failureThreshold"]) == (1, 3)
+
+
+@pytest.mark.parametrize(
+    ("probe", "burst_capacity", "problem"),
+    [
+        ({"failureThreshold": 6}, "0", "failureThreshold is disallowed when periodSeconds is zero"),
+        ({"timeoutSeconds": 5}, "0", "timeoutSeconds is disallowed when periodSeconds is zero"),
+        ({"periodSeconds": -1}, "0", "-1 is out of bounds"),
+        ({}, "-2", "invalid value: -2"),
+    ],
+)
+def test_probe_and_burst_capacity_are_validated_as_by_knative(probe, burst_capacity, problem):
+    assert problem in str(rejection(apply_revision_template, probe, burst_capacity))
+
+
 def test_knative_kinds_are_defaulted_and_validated():
     def apply(manager, image="x:1"):
         spec = {"template": {"spec": {"containers": [{"image": image}]}}}
