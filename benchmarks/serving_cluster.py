@@ -35,7 +35,9 @@ def provide_serving(builder: Builder, folder: Path) -> Iterator[Client]:
             require_program("micromamba", "install a cluster DNS")
             cleanup.callback(cluster.down, layout)
             cluster.up(layout, with_node=True)
-            cleanup.enter_context(_install_serving(layout, builder, folder))
+            servers.install(folder / "conda", "coredns")
+            image = builder.push_base("tests/base", "1")
+            cleanup.enter_context(install_serving(layout, image, folder / "conda"))
             kubeconfig = str(layout.kubeconfig)
         elif not Server(kubeconfig).exists(ACTIVATOR):
             remedy = "unset KUBECONFIG" if os.environ.get("KUBECONFIG") else "run `make cluster-down`"
@@ -46,15 +48,14 @@ def provide_serving(builder: Builder, folder: Path) -> Iterator[Client]:
 
 
 @contextlib.contextmanager
-def _install_serving(layout: Layout, builder: Builder, folder: Path) -> Iterator[None]:
+def install_serving(layout: Layout, python_image: str, conda: Path) -> Iterator[None]:
     """Install Serving as for a new stack, with a cluster DNS and the stand-in for its gateway."""
-    installer, image = Installer(layout), builder.push_base("tests/base", "1")
-    servers.install(folder / "conda", "coredns")
-    with servers.resolving(Server(str(layout.kubeconfig)), image, folder / "conda"):
+    installer = Installer(layout)
+    with servers.resolving(Server(str(layout.kubeconfig)), python_image, conda):
         serving.install(installer, issuer="")
         # In an environment, Knative's operator sets this variable.
         scope, variable = f"--namespace={serving.NAMESPACE}", f"PROBE_FREQUENCY={PROBE_MILLISECONDS}ms"
         installer.kubectl("set", "env", "deployment/activator", scope, variable)
-        gateway.install(installer, image)
+        gateway.install(installer, python_image)
         installer.wait_for_deployments(serving.NAMESPACE)
         yield

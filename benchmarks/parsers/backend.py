@@ -67,8 +67,8 @@ class Block:
 class Backend:
     """Accepts a signed callback after `delay_seconds`, unless it belongs to one of `refused_tenants`."""
 
-    def __init__(self, port: int) -> None:
-        self.url = f"http://127.0.0.1:{port}"
+    def __init__(self, host: str, port: int) -> None:
+        self.url = f"http://{host}:{port}"
         self.blocks: dict[str, Block] = {}
         self.block_seconds = 1.0
         self.delay_seconds = 0.0
@@ -80,13 +80,13 @@ class Backend:
         self.peak_callbacks = self.duplicates = 0
         self._second = self._callbacks_in_second = 0
         self._active_callbacks = 0
-        self._port = port
+        self._host, self._port = host, port
         self._runner = web.ServerRunner(web.Server(self._receive, access_log=None))
 
     async def start(self) -> None:
         """Listen for callbacks."""
         await self._runner.setup()
-        await web.TCPSite(self._runner, "127.0.0.1", self._port, backlog=1024).start()
+        await web.TCPSite(self._runner, self._host, self._port, backlog=1024).start()
 
     async def stop(self) -> None:
         """Refuse connections until the next `start`."""
@@ -177,10 +177,10 @@ class Backend:
 
 
 @contextlib.asynccontextmanager
-async def serve_backend() -> AsyncIterator[Backend]:
-    """Run a backend on a loopback port, which stays the same after an outage."""
+async def serve_backend(host: str = "127.0.0.1") -> AsyncIterator[Backend]:
+    """Run a backend on a port that stays the same after an outage."""
     with reserve_port() as port:
-        await (backend := Backend(port)).start()
+        await (backend := Backend(host, port)).start()
         try:
             yield backend
         finally:

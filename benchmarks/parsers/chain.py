@@ -3,15 +3,22 @@
 import asyncio
 import itertools
 from collections.abc import Collection
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, Protocol
 
+from benchmarks.parsers.backend import Backend
 from benchmarks.parsers.celery_peer import Celery
-from benchmarks.parsers.environment import Environment
-from kn_lambda import JsonText
+from kn_lambda import Client, JsonText
 from tests.support.blocks import encode_block, generate_block, sum_transfers
 
 _DISTINCT_BLOCKS: Final = 8
 _OUTCOME_SECONDS: Final = 300
+
+
+class Platform(Protocol):
+    """An environment that takes blocks."""
+
+    client: Client
+    backend: Backend
 
 
 class RealBlock(NamedTuple):
@@ -35,7 +42,7 @@ class Chain:
         )
 
     async def send(
-        self, platform: Environment, event_type: str, parsers: int, count: int, hanging: Collection[str] = ()
+        self, platform: Platform, event_type: str, parsers: int, count: int, hanging: Collection[str] = ()
     ) -> None:
         """Publish at most a block a second, each after the previous one's results from these many parsers."""
         for text, result in itertools.islice(self._blocks, count):
@@ -52,7 +59,7 @@ class Chain:
 
     @staticmethod
     async def _publish(
-        platform: Environment, event_type: str, sent: RealBlock, parsers: int, hanging: Collection[str]
+        platform: Platform, event_type: str, sent: RealBlock, parsers: int, hanging: Collection[str]
     ) -> None:
         block = await platform.backend.publish_data(
             platform.client, event_type, JsonText(sent.text), sent.result

@@ -23,10 +23,12 @@ import urllib.request
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from typing import Any
+from typing import Any, ClassVar
 
 HTTP_PORT, INTERNAL_PORT, HTTPS_PORT = 8080, 8081, 8443
 EXTERNAL_SERVICE, INTERNAL_SERVICE = "kourier", "kourier-internal"
+KEEP_CONNECTIONS = "KEEP_CONNECTIONS"
+"""With this variable, connections to backends are reused as by Kourier, but a failed node is not noticed."""
 _ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 _NETWORKING = "/apis/networking.internal.knative.dev/v1alpha1"
 _CONNECTION_HEADERS = {"connection", "keep-alive", "transfer-encoding", "content-length", "expect"}
@@ -117,6 +119,7 @@ class Proxy(BaseHTTPRequestHandler):
 
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
+    idle_connections: ClassVar[dict[tuple[str, int], list[http.client.HTTPConnection]]] = {}
 
     def __init__(self, controller: Controller, port: int, *arguments: Any) -> None:
         self._controller, self._port = controller, port
@@ -152,18 +155,20 @@ class Proxy(BaseHTTPRequestHandler):
         dropped = _CONNECTION_HEADERS | {name.lower() for name in overrides}
         headers = {name: value for name, value in self.headers.items() if name.lower() not in dropped}
         backend = f"{split['serviceName']}.{split['serviceNamespace']}.svc.cluster.local."
-        connection = http.client.HTTPConnection(backend, split["servicePort"], timeout=5)
-        try:
-            connection.connect()  # A failed node does not refuse the connection.
-            connection.sock.settimeout(600)
+        idle = self.idle_connections.setdefault((backend, split["servicePort"]), [])
+        with contextlib.ExitStack() as cleanup:
+            connection = _take_open(idle) or _connect(backend, split["servicePort"])
+            cleanup.callback(connection.close)
             connection.request(self.command, self.path, body or None, headers | overrides)
             backend_socket, response = connection.sock, connection.getresponse()
             if response.status == 101:
                 self._tunnel(response, backend_socket)
                 return None
-            return response.status, response.getheaders(), response.read()
-        finally:
-            connection.close()
+            content = response.read()
+            if KEEP_CONNECTIONS in os.environ and not response.will_close:
+                cleanup.pop_all()
+                idle.append(connection)
+            return response.status, response.getheaders(), content
 
     def _tunnel(self, response: http.client.HTTPResponse, backend: socket.socket) -> None:
         """Send a 101 response, and copy bytes until one side closes. TLS allows only one thread."""
@@ -203,6 +208,21 @@ class Proxy(BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
+
+
+def _connect(host: str, port: int) -> http.client.HTTPConnection:
+    connection = http.client.HTTPConnection(host, port, timeout=5)
+    connection.connect()  # A failed node does not refuse the connection.
+    connection.sock.settimeout(600)
+    return connection
+
+
+def _take_open(idle: list[http.client.HTTPConnection]) -> http.client.HTTPConnection | None:
+    with contextlib.suppress(IndexError):
+        while select.select([(connection := idle.pop()).sock], [], [], 0)[0]:
+            connection.close()
+        return connection
+    return None
 
 
 def main() -> None:

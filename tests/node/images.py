@@ -126,6 +126,18 @@ class Builder:
         finally:
             self._clear()
 
+    def build_release(self, name: str, source: Path, arguments: Mapping[str, str]) -> Images:
+        """Build and push a source tree's images for Python functions, with build arguments."""
+        try:
+            base = self._push("tests/python", self._base())
+            options = (f"--build-arg={key}={value}" for key, value in arguments.items())
+            image = self._build(source, *options, base="tests/python")
+            self._run("tag", image, "localhost/tests/knative-lambda")
+            executor = self._program(f"{name}-executor", _EXECUTOR, "executor.py")
+            return Images(base, base, self._push(f"tests/{name}", image), executor, "none")
+        finally:
+            self._clear()
+
     def build_automation_api(self, programs: Path) -> str:
         """Build and push the target `automation-api` with the CLI and the plugin from a folder."""
         try:
