@@ -7,7 +7,7 @@ from pathlib import Path
 
 from benchmarks.serving_cluster import install_serving
 from tests.cluster.server import Server
-from tests.infrastructure import cluster, control_plane, debian, node
+from tests.infrastructure import cluster, control_plane, debian, node, policies
 from tests.infrastructure.commands import require_program, require_root
 from tests.infrastructure.isolation import isolate_network
 from tests.infrastructure.layout import HOST_IP, REGISTRY, Layout
@@ -43,7 +43,7 @@ def start_cluster(folder: Path, sources: Mapping[str, Path]) -> Iterator[Cluster
     cluster.down(layout)
     with isolate_network(), contextlib.ExitStack() as cleanup:
         cleanup.callback(cluster.down, layout)
-        cluster.up(layout, with_node=True)
+        cluster.up(layout, with_policies=True)
         images = {name: _build_images(folder, name, sources[name], wheels[name]) for name in sources}
         base_image = next(iter(images.values())).base
         cleanup.enter_context(install_serving(layout, base_image, conda))
@@ -60,7 +60,7 @@ def _download_programs(layout: Layout, conda: Path) -> None:
     for program in ("go", "micromamba"):
         require_program(program, "run Knative")
     debian.install({tool: tool for tool in TOOLS})
-    for part in (control_plane, node):
+    for part in (control_plane, node, policies):
         part.prepare(layout)
     provide_python_archive()
     rabbitmq.provide_server_archive()

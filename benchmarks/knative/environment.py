@@ -14,7 +14,7 @@ from typing import Final
 
 from benchmarks.frameworks import transfers
 from benchmarks.knative.cluster import Cluster
-from benchmarks.parsers.backend import BLOCK_TYPE, CALLBACK_KEY, Backend, serve_backend
+from benchmarks.parsers.backend import BLOCK_TYPE, CALLBACK_KEY, SOURCE, Backend, serve_backend
 from kn_lambda import Client
 from tests.infrastructure.layout import HOST_IP, REGISTRY
 from tests.node.conftest import is_reachable
@@ -34,6 +34,7 @@ _KEYS: Final = {
     "environment": "dev",
     "eventingDelivery": "amqp",
     "serviceLogLevel": "warn",
+    "functionSharedSources": SOURCE,
     "allowedRegistries": REGISTRY,
     "registryAddress": REGISTRY,
     "registryInsecure": "true",
@@ -141,7 +142,7 @@ def _install(cluster: Cluster, folder: Path, source: Path, keys: dict[str, str],
     secret_keys = {
         "storageSecretAccessKey": minio.SECRET,
         "servicePassphrase": "bench",
-        "serviceApiTokens": token,
+        "serviceApiTokens": f"{token} name=bench rights=read,deploy,operate",
         "outcomeCallbackKey": CALLBACK_KEY,
     }
     arguments = json.dumps([str(folder / "state"), cluster.server.kubeconfig, keys, secret_keys])

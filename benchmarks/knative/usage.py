@@ -18,7 +18,7 @@ POD: Final = ("function", "queue_proxy", "autoscaler")
 PATH: Final = (*POD, "consumer", "rabbitmq", "activator", "gateway")
 _KNATIVE_CONTAINERS: Final = ("activator", "autoscaler", "gateway")
 _HOST_PROGRAMS: Final = {
-    "node": ("kubelet", "containerd", "kube-proxy"),
+    "node": ("kubelet", "containerd", "kube-proxy", "kube-network-policies"),
     "kubernetes": ("kube-apiserver", "etcd", "kube-controller-manager", "kube-scheduler"),
 }
 """By the start of their names, so that containerd includes its shims."""
@@ -29,33 +29,37 @@ class Meter:
 
     def __init__(self, environment: Environment) -> None:
         self._components = dict(_list_processes(environment))
+        self._cpu_ms = dict.fromkeys(self._components, 0.0)
+        """A process that has ended keeps its last value."""
 
     def read_cpu_ms(self) -> Counter[str]:
         """Return the CPU time so far. /proc has it only in ticks, which is too coarse for an idle pod."""
         used = Counter[str]()
         for pid, component in self._components.items():
             cpu_clock = (~pid << 3) | 2  # as clock_getcpuclockid(3) returns it on Linux
-            used[component] += time.clock_gettime_ns(cpu_clock) / 1e6
+            with contextlib.suppress(OSError):
+                self._cpu_ms[pid] = time.clock_gettime_ns(cpu_clock) / 1e6
+            used[component] += self._cpu_ms[pid]
         return used
 
     def read_sent_bytes(self) -> Counter[str]:
         """Return what each component's pods have sent so far. A parser's pod counts as `function`."""
-        pods = {
-            Path(f"/proc/{pid}/ns/net").readlink(): (pid, component)
-            for pid, component in self._components.items()
-            if component != "queue_proxy"
-        }
-        sent = Counter[str]()
-        for pid, component in pods.values():
-            if counters := re.search(r"\beth0:(.*)", Path(f"/proc/{pid}/net/dev").read_text()):
-                sent[component] += int(counters[1].split()[8])
+        sent, networks = Counter[str](), set[Path]()
+        for pid, component in self._components.items():
+            with contextlib.suppress(OSError):
+                network = Path(f"/proc/{pid}/ns/net").readlink()
+                counters = re.search(r"\beth0:(.*)", Path(f"/proc/{pid}/net/dev").read_text())
+                if counters and component != "queue_proxy" and network not in networks:
+                    networks.add(network)
+                    sent[component] += int(counters[1].split()[8])
         return sent
 
     def read_memory_mib(self) -> Counter[str]:
         """Return the proportional set sizes, which count shared pages once."""
         memory = Counter[str]()
         for pid, component in self._components.items():
-            memory[component] += psutil.Process(pid).memory_full_info().pss / 2**20
+            with contextlib.suppress(psutil.NoSuchProcess):
+                memory[component] += psutil.Process(pid).memory_full_info().pss / 2**20
         return memory
 
 
