@@ -157,7 +157,5 @@ def _run(target: str, args: Namespace) -> int:
 
 
 def _print(text: str) -> int:
-    from kn_common.terminal_text import escape_controls
-
-    sys.stdout.write(f"{escape_controls(text)}\n")
+    sys.stdout.write(f"{text}\n")
     return 0

@@ -14,6 +14,7 @@ def overview() -> str:
 
 
 def _control_plane_version() -> str:
+    from kn_common.terminal_text import to_one_line
     from kn_lambda.api.client import Service
     from kn_lambda.config.settings import resolve_settings
     from kn_lambda.errors import CommandError
@@ -26,4 +27,4 @@ def _control_plane_version() -> str:
             version = service.version()
     except CommandError:
         return ""
-    return f"control plane {version} at {settings.server}" if version else ""
+    return to_one_line(f"control plane {version} at {settings.server}") if version else ""
