@@ -41,6 +41,12 @@ async def create_populated_world(folder, function_url):
     return world, run
 
 
+async def shut_down(world):
+    """Run the application's shutdown, which closes the connection that POST /delivery keeps open."""
+    async with client_of(world).lifespan():
+        pass
+
+
 class InProcessAdapter(BaseAdapter):
     """Passes requests to the application directly, because a socket would double the test time."""
 
@@ -94,7 +100,7 @@ def session(tmp_path_factory):
         with requests.Session() as session:
             session.trust_env, session.run_id = False, run_id
             yield session
-        runner.run(world.close())
+        runner.run(shut_down(world))
 
 
 @pytest.fixture(scope="module")
