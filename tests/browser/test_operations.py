@@ -51,7 +51,7 @@ async def test_operator_follows_the_advice_of_each_page(browser, tmp_path):
 
 
 async def test_retry_all_runs_to_its_end_despite_a_reload(browser, tmp_path, monkeypatch):
-    monkeypatch.setattr("service.console_pages.retries.STEP_SECONDS", 0.3)
+    monkeypatch.setattr("service.console_pages.retries.STEP_SECONDS", 0.3)  # real time: a browser
     world = await shop(tmp_path, others=0, holder="name=Mia rights=operate")
     for order in range(3):
         world.fail_call(PRICES, order, 2, 30)
@@ -80,7 +80,7 @@ async def test_retry_all_runs_to_its_end_despite_a_reload(browser, tmp_path, mon
 
 
 async def test_retry_all_shows_its_progress_without_scripts(browser, tmp_path, monkeypatch):
-    monkeypatch.setattr("service.console_pages.retries.STEP_SECONDS", 0.3)
+    monkeypatch.setattr("service.console_pages.retries.STEP_SECONDS", 0.3)  # real time: a browser
     world = await shop(tmp_path, others=0, holder="name=Mia rights=operate")
     call = world.functions.call
     world.functions.call = lambda *args, **options: time.sleep(0.3) or call(*args, **options)

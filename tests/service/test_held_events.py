@@ -1,5 +1,6 @@
 """Held events are a function's backlog, and each of them ends with a delivery, a purge or an outcome."""
 
+import itertools
 from unittest.mock import DEFAULT, Mock
 
 import pytest
@@ -183,7 +184,8 @@ async def test_lookup_reads_only_the_matching_event(world):
 async def test_lookup_names_the_functions_that_it_could_not_search(cause, world, monkeypatch):
     await hold(world, 1)
     if cause == "timeout":
-        monkeypatch.setattr(held_event_search, "MAX_SECONDS", 0)
+        readings = itertools.count(step=held_event_search.MAX_SECONDS)
+        monkeypatch.setattr(world.automation.deps.system, "monotonic", lambda: next(readings))
     else:
         (key,) = world.automation.held_events.list_keys(world.function)
         earlier_key = key.replace(f"_{held_events.digest_id('e0')}", "")

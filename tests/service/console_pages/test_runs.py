@@ -12,6 +12,7 @@ import pytest
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.runs.record import REQUESTED, STARTED, SUCCEEDED, Entry, TriggeringEvent
+from service.console_pages.retries import STEP_SECONDS
 from tests.service.console_helpers import HOSTILE, assert_shows, follow, page_text, submit_confirmation
 from tests.service.shop_harness import PAGE, PRICES, orders, set_function_response
 
@@ -161,11 +162,10 @@ async def test_reader_is_not_offered_the_editor(mia, shopping):
     assert "Edit the code" not in page.text
 
 
-async def test_retry_all_adds_up_its_steps_also_after_a_reload(mia, shopping, monkeypatch):
-    monkeypatch.setattr("service.console_pages.retries.STEP_SECONDS", 0.2)
+async def test_retry_all_adds_up_its_steps_also_after_a_reload(mia, shopping):
     set_function_response(shopping, 422, error={"code": "RUNTIME_ERROR", "message": "still\nbroken"})
     call = shopping.functions.call
-    shopping.functions.call = lambda *args, **options: time.sleep(0.2) or call(*args, **options)
+    shopping.functions.call = lambda *args, **options: time.sleep(STEP_SECONDS) or call(*args, **options)
 
     page = await submit_confirmation(mia, await mia.get(f"{PAGE}/retry"))
     assert_shows(page, "retried so far", "remaining", "data-continues")
