@@ -98,7 +98,7 @@ def preview_callback(service: Service, run_id: str, step: str, output: Output, *
 def preview_run_retry(service: Service, run_id: str, step: str, output: Output, *, again: bool) -> None:
     """Print which run `runs retry` would retry."""
     last = run = _read_run(service, run_id)
-    while not again and (retry_id := last["retried_as"]):
+    while not again and (retry_id := last.get("retried_as")):
         last = service.get_run(retry_id)
     if obstacle := retry_obstacle(last, again=again):
         raise CommandError(obstacle if last is run else f"it was retried as {last['id']}: {obstacle}")

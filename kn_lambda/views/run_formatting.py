@@ -97,7 +97,7 @@ def next_command(run: RunDetailsJson) -> str:
         )
     if run["state"] in ACTIVE_STATES:
         return f"logs {name} --follow"
-    if retry_id := run["retried_as"]:
+    if retry_id := run.get("retried_as"):
         return f"show {retry_id[:RUN_CHARACTERS]}"
     is_pending = run["state"] == "sent-again" and not run.get("dead_letter")
     if run["state"] == "succeeded" or is_pending or run.get("next_try_at"):
@@ -119,7 +119,7 @@ def format_run(run: RunDetailsJson, output: Output, trace: TraceJson | None = No
         function_note = f" in {frame['function']}" if frame["function"] else ""
         yield f"  {frame['file']}, line {frame['line']}{function_note}"
     yield _summarize_run(run, output)
-    for label, other in (("retry of", run["retry_of"]), ("retried as", run["retried_as"])):
+    for label, other in (("retry of", run.get("retry_of")), ("retried as", run.get("retried_as"))):
         if other:
             yield f"{label} run {other[:RUN_CHARACTERS]}"
     if run["kind"] == "call":
