@@ -44,8 +44,9 @@ EXPECTED_CHANGES = (
     r" quotas \w+ limit: None became",
     r" stopped: False became True$",
     r" (line|title): '.he function is paused, or its tenant is suspended' became",
+    r" remedies page: 'tenants' became 'tenants\?tenant=suspended'$",
 )
-"""The effects of the messages that are sent after the state is read, of new defaults, and a reworded note."""
+"""The effects of the messages that are sent after the state is read, of new defaults, and of new advice."""
 SERIAL = "spec: {scaling: {maxReplicas: 1, containerConcurrency: 1}}"
 
 
