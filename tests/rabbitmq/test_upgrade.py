@@ -10,6 +10,7 @@ from functools import partial
 
 import pytest
 
+from components import naming
 from components.manifests import consumer, rabbitmq_topology
 from components.manifests.function import START_EVENT
 from components.settings.delivery import EVENT_TYPES, RESPONSES
@@ -17,7 +18,7 @@ from kn_common.ports import reserve_port
 from local.emulator.addresses import NAMESPACE, Addresses
 from tests.e2e.platforms import test_upgrade as upgrade
 from tests.kn_lambda.cli_helpers import write_files
-from tests.rabbitmq.conftest import ARGS, Operator
+from tests.rabbitmq.conftest import Operator
 from tests.rabbitmq.delivery_modes import CALLBACK_KEY
 from tests.rabbitmq.senders import queue_depths
 from tests.rabbitmq.sinks import Sink, spawn
@@ -27,12 +28,14 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.timeout(1800)  # It builds a dozen images, and starts the platform three times.
 
-PRINT_TOPOLOGY = """
+EVENTS_QUEUE = naming.events_queue("local")
+"""The control plane derives the queues that it purges from the name of its environment."""
+PRINT_TOPOLOGY = f"""
 import dataclasses, json
 from components.manifests.rabbitmq_topology import connections, topology
 from tests.rabbitmq.conftest import ARGS
 
-args = dataclasses.replace(ARGS, consumer=True)
+args = dataclasses.replace(ARGS, consumer=True, events_queue={EVENTS_QUEUE!r})
 print(json.dumps([*topology(args).values(), *connections(args).values()]))
 """
 EXPECTED_CHANGES = (
@@ -68,10 +71,13 @@ def start_release(rabbit, vhost, variables, as_consumer):
             sink_variables = variables | {
                 "PORT": str(sink_port),
                 "API_TOKENS_FILE": str(release.data / "api-tokens"),
-                "INTERNAL_QUEUE": rabbitmq_topology.internal_queue(ARGS.events_queue),
+                "INTERNAL_QUEUE": rabbitmq_topology.internal_queue(EVENTS_QUEUE),
+                "TARGET_QUEUE": EVENTS_QUEUE,
             }
             consumer_variables = (variables | as_consumer) | {
                 "PORT": str(consumer_port),
+                "EVENTS_QUEUE": EVENTS_QUEUE,
+                "TARGET_QUEUE": EVENTS_QUEUE,
                 "PREFETCH": str(consumer.PREFETCH),
                 "REPLY_EXCHANGE": rabbitmq_topology.EVENTS,
                 "SUBSCRIBER_TYPES": ",".join((*EVENT_TYPES, *RESPONSES)),
