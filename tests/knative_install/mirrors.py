@@ -5,6 +5,7 @@ that the stack derives from `imageMirror`. The node does not verify a digest tha
 """
 
 import re
+from collections.abc import Iterable
 from pathlib import Path
 
 from components.constants.knative_versions import PINNED_VERSION, load_releases
@@ -74,19 +75,21 @@ def write_release_files(installer: Installer, folder: Path, python_image: str) -
     )
 
 
-def import_images(installer: Installer) -> None:
+def import_images(
+    installer: Installer, rabbitmq_image: str = NEW_RABBITMQ_IMAGE, executor_image: str = EXECUTOR_IMAGE
+) -> None:
     """Import the images that the stack itself names: Serving, RabbitMQ and Kaniko."""
     layout = installer.layout
     _import_knative(installer, SERVING)
-    rabbitmq.provide_server_image(layout, _name(installer, NEW_RABBITMQ_IMAGE))
-    kaniko.import_executor(layout, _name(installer, EXECUTOR_IMAGE))
+    rabbitmq.provide_server_image(layout, _name(installer, rabbitmq_image))
+    kaniko.import_executor(layout, _name(installer, executor_image))
 
 
-def import_store_images(installer: Installer) -> None:
+def import_store_images(installer: Installer, names: Iterable[str] = stores.IMAGES.values()) -> None:
     """Import the images of the in-cluster registry and storage."""
     storage = {"usr/local/bin/versitygw": build_storage().read_bytes()}
     layers = [read_debian_tools(), images.create_archive({**_REGISTRY_FILES, **storage})]
-    for image in stores.IMAGES.values():  # only the registry's pod uses the entry point
+    for image in names:  # only the registry's pod uses the entry point
         images.import_layers(installer.layout, _name(installer, image), layers, "/entrypoint")
 
 

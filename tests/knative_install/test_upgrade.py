@@ -1,10 +1,17 @@
-"""An environment of the previous release is upgraded as the changelog and the upgrade guide say."""
+"""An environment is upgraded from the previous release and back, as the changelog and the guide say."""
+
+import subprocess
+import sys
 
 import pytest
 
 from components.constants.version import PREVIOUS_VERSION, VERSION
 from tests.infrastructure.layout import Layout
-from tests.knative_install.conftest import DURABLE_SDK
+from tests.knative.installer import Installer
+from tests.knative_install import mirrors
+from tests.knative_install.block_stream import STREAM_KEYS, BlockStream
+from tests.knative_install.conftest import DURABLE_SDK, MIRROR
+from tests.knative_install.fleet import CALLBACK_KEYS, Fleet
 from tests.knative_install.test_defaults import NAMESPACE, NEEDS_TRIGGERS, SECONDS, WORKFLOW, list_items
 from tests.knative_install.workstation import Workstation
 from tests.node.public_packages import download_wheels
@@ -19,6 +26,13 @@ STORED = (
     "/apis/rabbitmq.com/v1beta1/rabbitmqclusters",
     "/apis/rabbitmq.com/v1beta1/queues",
 )
+PRINT_IMAGES = """
+from components.manifests.stores import IMAGES
+from components.operator_releases import NEW_RABBITMQ_IMAGE
+from components.settings.builds import EXECUTOR_IMAGE
+
+print(NEW_RABBITMQ_IMAGE, EXECUTOR_IMAGE, *IMAGES.values())
+"""
 
 
 @pytest.fixture(
@@ -29,7 +43,7 @@ STORED = (
     ],
 )
 def chosen_keys(request):
-    return request.param
+    return request.param | CALLBACK_KEYS | STREAM_KEYS
 
 
 @pytest.fixture(scope="session")
@@ -44,6 +58,16 @@ def wheels(wheels, release, tmp_path_factory):
         download_wheels(release / "requirements/service.txt", tmp_path_factory.mktemp("wheels"), "--no-deps")
         | wheels
     )
+
+
+@pytest.fixture(scope="session")
+def mirror_keys(mirror_keys, layout, release):
+    """The previous release pins other images."""
+    pins = subprocess.check_output([sys.executable, "-c", PRINT_IMAGES], cwd=release, text=True)
+    rabbitmq_image, executor_image, *store_images = pins.split()
+    mirrors.import_images(Installer(layout, MIRROR), rabbitmq_image, executor_image)
+    mirrors.import_store_images(Installer(layout, MIRROR), store_images)
+    return mirror_keys
 
 
 @pytest.fixture(scope="session")
@@ -62,8 +86,8 @@ def read_release(server):
 
 
 @pytest.mark.timeout(3600)
-def test_functions_and_waiting_runs_survive_the_upgrade(
-    workstation, installation, empty_cluster, chosen_keys
+def test_functions_runs_and_events_survive_upgrade_and_downgrade(
+    workstation, installation, empty_cluster, chosen_keys, release
 ):
     def find_runs(state):
         runs = workstation.query("runs", "ls", "order", "--output=json")
@@ -91,9 +115,11 @@ def test_functions_and_waiting_runs_survive_the_upgrade(
     stored = list_stored(empty_cluster)
     assert read_release(empty_cluster) == PREVIOUS_VERSION
 
-    workstation.upgrade()
-    workstation.run("env", "doctor")
-    workstation.run("env", "up", "--yes")
+    stream = BlockStream(Fleet(empty_cluster))
+    with stream.keeping_queues_busy():
+        workstation.switch_release()
+        workstation.run("env", "doctor")
+        workstation.run("env", "up", "--yes")
 
     assert read_release(empty_cluster) == VERSION
     assert stored <= list_stored(empty_cluster)
@@ -107,3 +133,23 @@ def test_functions_and_waiting_runs_survive_the_upgrade(
     workstation.run("rollback", "greeter")
     assert workstation.query("invoke", "greeter", "{}") == ["one"]
     eventually(has_sent_schedule, SECONDS)
+
+    if chosen_keys.get("eventingDelivery") == "amqp":
+        for is_stored in ("true", "false"):
+            with stream.keeping_queues_busy():
+                workstation.run(
+                    "env", "up", "--yes", "--skip-test", f"--config=eventingStoredData={is_stored}"
+                )
+        workstation.run("env", "config", "rm", "eventingStoredData")
+    workstation.run("send", "order.placed", "{}")
+    (run,) = eventually(lambda: find_runs("waiting"), SECONDS)
+    eventually(lambda: "approval" in workstation.run("runs", "show", run["id"]), SECONDS)
+    with stream.keeping_queues_busy():
+        workstation.switch_release(release)
+        workstation.run("env", "up", "--yes")
+
+    assert read_release(empty_cluster) == PREVIOUS_VERSION
+    assert stored <= list_stored(empty_cluster)
+    assert workstation.query("invoke", "greeter", "{}") == ["one"]
+    workstation.run("runs", "callback", run["id"], "approval", "{}")
+    eventually(lambda: len(find_runs("succeeded")) == 2, SECONDS)

@@ -1,13 +1,16 @@
 """A user's machine that has the wheel and a kubeconfig, but neither kubectl nor Pulumi's CLI."""
 
 import json
+import os
 import subprocess
 import sysconfig
+import tempfile
 import time
 from pathlib import Path
 from typing import Any
 
 from kn_common.kubernetes_client.kubeconfig import Source, active_context
+from tests.docs.pages import blocks, read_page, section
 from tests.kn_lambda.installation import ROOT, UV, Installed, build_wheel
 
 
@@ -27,12 +30,18 @@ class Workstation:
         context = active_context(Source(self._env["KUBECONFIG"]))
         return self.run("env", "up", "--yes", f"--kube-context={context}", *flags, *arguments)
 
-    def upgrade(self) -> None:
-        """Replace the package with that of this checkout. The cluster's network has no package index."""
-        wheel, options = build_wheel(self.home / "new-dist"), ("--quiet", "--offline", "--no-deps")
+    def switch_release(self, source: Path = ROOT) -> None:
+        """Replace the package and the project's program, as the upgrade guide says."""
+        folder = Path(tempfile.mkdtemp(dir=self.home))
+        options = ("--quiet", "--offline", "--no-deps")  # The cluster's network has no package index.
+        wheel = build_wheel(folder / "dist", source)
         subprocess.run(
             [UV, "pip", "install", *options, "--python", self._programs / "python", wheel], check=True
         )
+        guide = section(read_page("operations/upgrade.md"), "## Upgrade the platform")
+        (commands,) = blocks(guide.replace("\n   ", "\n"), "sh")  # They are indented in a list.
+        env = self._env | {"PATH": f"{self._programs}:{os.defpath}", "TMPDIR": str(folder)}
+        subprocess.run(["sh", "-ec", commands], cwd=self.home / "platform", env=env, check=True)
 
     def run(self, *arguments: str, check: bool = True) -> str:
         """Run a command in the project's folder if it exists. Return all its output."""
