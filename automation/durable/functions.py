@@ -131,7 +131,7 @@ class DurableFunctions:
         origin = {
             "name": run,
             "event": event,
-            "input": (invocation.payload or JsonText(b"null")).decode(),
+            "input": (invocation.payload or b"{}").decode(),
             "correlation_id": invocation.correlation_id,
             "invocation_id": invocation.invocation_id,
             "traceparent": meta.traceparent or "",

@@ -86,18 +86,18 @@ def _original_attributes(attributes: Mapping[str, str]) -> Mapping[str, Any]:
 
 
 def _payload(event: HttpEvent) -> tuple[JsonText | None, bool]:
-    """Return the data as JSON, and whether it is a base64 string of bytes. Raises ValueError."""
+    """Return the data as JSON, if any, and whether it is a base64 string of bytes. Raises ValueError."""
     body, content_type = event.body, event.content_type
     if event.structured:
         document = json.loads(body)
         if document.get("data_base64") is None:
-            return _optional_json(document.get("data")), False
+            return to_json_text(document["data"]) if "data" in document else None, False
         body, content_type = (
             base64.b64decode(document["data_base64"], validate=True),
             document.get("datacontenttype"),
         )
     if is_json(content_type or _JSON):
-        return _optional_json(json.loads(body or "null")), False
+        return to_json_text(json.loads(body)) if body else None, False
     if media_type(content_type).startswith("text/"):
         with contextlib.suppress(LookupError, UnicodeError):
             return to_json_text(body.decode(_read_charset(content_type))), False
@@ -111,7 +111,3 @@ def _read_charset(content_type: str) -> str:
     if name in ("idna", "punycode"):  # They are no charsets, and take quadratic time.
         raise LookupError(name)
     return {"ascii": "utf-8", "iso8859-1": "cp1252"}.get(name, name)
-
-
-def _optional_json(data: Any) -> JsonText | None:
-    return None if data is None else to_json_text(data)

@@ -104,11 +104,11 @@ class LocalRuns:
 
     def start(self, name: str, event: Mapping[str, Any]) -> Execution:
         """Start a function's run for a structured event, once per event. Raises RequestRejected."""
-        data, metadata = event.get("data"), dict[str, Any]()
+        data, metadata = event.get("data", {}), dict[str, Any]()
         is_bytes = "data_base64" in event
         if event["type"].startswith(INVOKE_PREFIX) and isinstance(data, dict) and "payload" in data:
             data, metadata, is_bytes = (
-                data["payload"],
+                {} if data["payload"] is None and not data.get("isNull") else data["payload"],
                 data.get("metadata") or {},
                 data.get("isBase64Encoded"),
             )

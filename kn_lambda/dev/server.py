@@ -160,6 +160,11 @@ class _Handler(BaseHTTPRequestHandler):
         ):
             raise InvalidEvent("an invocation needs an id, a source, and its function as the subject")
         name = str(subject).rpartition("/")[2]
+        match event.get("data"):
+            case {"metadata": {"schedule": _}}:  # A schedule without a payload sends null.
+                pass
+            case {"payload": None}:
+                event["data"]["isNull"] = True
         if kind == f"{INVOKE_PREFIX}sync":
             self._invoke(name, event)
             return

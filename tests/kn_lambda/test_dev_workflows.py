@@ -100,3 +100,29 @@ def test_enforces_token_except_for_events(start_dev):
     dev.expect('"private"')
     assert (status_of(url), status_of(url, Host="localhost")) == (401, 401)
     assert status_of(url, Authorization=f"Bearer {TOKEN}") == 200
+
+
+ECHOES = {
+    "plain/parser.py": "def handler(event): return [event]",
+    "durable/parser.py": """
+from aws_durable_execution_sdk_python import durable_execution
+
+@durable_execution
+def handler(event, context):
+    return [event]
+""",
+}
+
+
+def test_null_differs_from_no_data(start_dev, cli, tmp_path):
+    for name in ("plain", "durable"):  # This environment has the SDK.
+        (tmp_path / "shop" / name).mkdir(parents=True)
+        (tmp_path / "shop" / name / ".venv").symlink_to(sys.prefix)
+    dev = start_dev(ECHOES)
+    server = dev.expect(r"(--server \S+)")
+    dev.expect("available at", 2)
+    responses = {
+        name: [json.loads(cli(f"invoke dev/{name} {data} {server}").out) for data in ("", "null")]
+        for name in ("plain", "durable")
+    }
+    assert responses == {"plain": [[{}], [None]], "durable": [[{}], [None]]}

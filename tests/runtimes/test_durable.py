@@ -110,7 +110,7 @@ def test_forwards_events_as_async_invocations(function):
     paid = forwarded_event(
         function.send({"order": "grün"}, **PAID, x_correlation_id="c-1", traceparent=TRACEPARENT)
     )
-    empty = forwarded_event(function.send(None, **PAID))
+    null, empty = forwarded_event(function.send(None, **PAID)), forwarded_event(function.send_structured())
     image = forwarded_event(
         function.request("POST", "/", b"\x00\xff", {**EVENT, "content-type": "image/png"})
     )
@@ -119,7 +119,8 @@ def test_forwards_events_as_async_invocations(function):
     assert (paid.function, paid.correlation_id) == (FunctionId("acme", "p1"), "c-1")
     assert (json.loads(paid.payload), paid.meta.traceparent) == ({"order": "grün"}, TRACEPARENT)
     assert paid.metadata == {"event": {"type": "order.paid", "subject": "17"}}
-    assert (empty.payload, image.payload, image.is_bytes) == (b"null", b'"AP8="', True)
+    assert (null.payload, empty.payload) == (b"null", b"{}")
+    assert (image.payload, image.is_bytes) == (b'"AP8="', True)
 
 
 def test_run_invocation_has_sdk_context(function):

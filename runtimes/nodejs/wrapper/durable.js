@@ -10,7 +10,7 @@ const { quote } = require('./replies');
 const DIRECT_INVOCATION_ERROR = 'a durable function cannot be called directly; use `kn-lambda invoke` or send an event';
 
 /** Return the reply that makes the Broker forward an event to the control plane. Undefined for a direct invocation. */
-function forwardToControlPlane(context, data) {
+function forwardToControlPlane(context, data = {}) {
   const { event, trace } = context;
   if (event.type === DIRECT_TYPE) return undefined;
   const isBytes = data instanceof Uint8Array;
@@ -19,7 +19,7 @@ function forwardToControlPlane(context, data) {
     namespace: context.thirdPartyId,
     correlationId: context.correlationId,
     metadata: { ...context.metadata, event: { type: event.type, subject: event.subject ?? '' } },
-    payload: isBytes ? Buffer.from(data).toString('base64') : (data ?? null),
+    payload: isBytes ? Buffer.from(data).toString('base64') : data,
     isBase64Encoded: isBytes,
   };
   const attributes = {

@@ -29,7 +29,7 @@ def forward_to_control_plane(context: Context, data: Any) -> Response | None:
         "namespace": context.third_party_id,
         "correlationId": context.correlation_id,
         "metadata": {**context.metadata, "event": {"type": event.type, "subject": event.subject or ""}},
-        "payload": base64.b64encode(data).decode() if is_bytes else None if data is ... else data,
+        "payload": base64.b64encode(data).decode() if is_bytes else {} if data is ... else data,
         "isBase64Encoded": is_bytes,
     }
     headers = {

@@ -132,3 +132,14 @@ async def test_checkpoint_waits_for_unavailable_storage(failures, ends, tries, s
     with pytest.raises(DependencyUnavailable) if tries <= failures else contextlib.nullcontext():
         assert await runs.checkpoint("r1", "t", []) == "recorded"
     assert tried.call_count == tries
+
+
+@cases(omitted=(None, {}), null=(JsonText(b"null"), None))
+def test_run_without_data_gets_an_empty_object(payload, expected, shop):
+    code = durable_execution(lambda event, context: [event], boto3_client=Client(shop.executions))
+    shop.code["r2-lambda-acme-f"] = lambda *given: {"statusCode": 200, "body": code(*given)}
+    meta = EventMeta(id="e1", source="shop", type="order", correlation_id="c")
+    ids = {"invocation_id": "e1", "correlation_id": "c"}
+    call = Invocation(meta=meta, function=SHIP, waits=False, payload=payload, **ids)
+    run = wait_for_end(shop, shop.functions.start_run(call, shop.find(SHIP)))
+    assert json.loads(run.result) == [expected]

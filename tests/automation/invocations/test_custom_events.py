@@ -223,6 +223,7 @@ def parse_via_wrapper(headers, body):
     named(b'{"a": 1}', "application/vnd.shop+json; charset=utf-8"),
     structured(data={"order": "grün"}),
     structured(data=[1, 2]),
+    structured(data=None),
     structured(data_base64="AP8=", datacontenttype="image/png"),
     structured(data_base64="eyJhIjogMX0="),
     from_custom_event(datacontenttype="application/json", data=FORGED),
@@ -235,7 +236,7 @@ def test_direct_and_wrapped_events_start_same_run(headers, body):
     direct = to_invocation(parse_http_event(headers.items(), body), META)
     wrapped = parse_via_wrapper(headers, body)
     assert fields(direct) == fields(wrapped)
-    assert json.loads(direct.payload or "null") == json.loads(wrapped.payload or "null")
+    assert json.loads(direct.payload or "{}") == json.loads(wrapped.payload)
 
 
 @cases(
