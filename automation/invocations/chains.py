@@ -45,11 +45,6 @@ class Chain(NamedTuple):
         """Whether the control plane must inspect the chain. The consumer extends all others itself."""
         return self.hops >= MAX_HOPS or len(set(self.links)) < len(self.links)
 
-    @property
-    def follows_failure(self) -> bool:
-        """Whether a function in the chain was invoked for the failure of another."""
-        return _AFTER_FAILURE in self.links
-
     def count(self, function: FunctionId, allowed_links: Container[str] = ()) -> int:
         """Return how often a function has run since the chain last passed one that allows loops."""
         recent = takewhile(lambda link: link not in allowed_links, reversed(self.links))

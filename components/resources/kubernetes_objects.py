@@ -7,11 +7,7 @@ import pulumi
 
 from components.manifests.canonical_form import canonicalize
 from components.manifests.metadata import Manifest
-from components.resources.declarations import (
-    Component,
-    Program,
-    kubernetes_resource,  # noqa: F401 - programs of others import it here
-)
+from components.resources.declarations import Component, Program
 from components.resources.immutable_fields import immutability
 from components.resources.sdk_resources import create_resource
 
@@ -21,12 +17,6 @@ def kubernetes_object(name: str, manifest: Manifest, opts: pulumi.ResourceOption
     if immutable_options := immutability(name, manifest):
         opts = pulumi.ResourceOptions.merge(opts, immutable_options)
     return create_resource(name, manifest, opts)
-
-
-def within(component: pulumi.Resource, opts: pulumi.ResourceOptions | None) -> pulumi.ResourceOptions:
-    """Return options for a child that inherits its component's dependencies. For external use."""
-    dependencies: Any = opts.depends_on if opts and opts.depends_on else []
-    return pulumi.ResourceOptions(parent=component, depends_on=dependencies)
 
 
 class BaseComponent(pulumi.ComponentResource):

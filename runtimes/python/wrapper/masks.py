@@ -53,13 +53,6 @@ def mask_invocation(
     return invocation
 
 
-def mask_value(value: Any, names: Collection[str]) -> Any:
-    """Return a JSON value with these fields masked. The control plane uses it for outcome callbacks."""
-    mask = _Mask(names, ())
-    mask.collect(value)
-    return mask.apply(value)
-
-
 class _Mask:
     """Masks an invocation in two passes: call `collect` on every part, then call `apply`."""
 
