@@ -110,7 +110,7 @@ class LocalRuns:
             data, metadata, is_bytes = (
                 {} if data["payload"] is None and not data.get("isNull") else data["payload"],
                 data.get("metadata") or {},
-                data.get("isBase64Encoded"),
+                bool(data.get("isBase64Encoded")),
             )
         if is_bytes:
             raise RequestRejected(origins.BINARY_INPUT_ERROR)
