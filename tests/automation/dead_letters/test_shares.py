@@ -97,7 +97,29 @@ def test_broken_functions_leave_room_for_a_healthy_sibling(count):
     assert consumer.usage[DeadLetterQueue.WAITING].lengths["acme"] - 500 >= 45 // count
 
 
-@cases(at_once=(True, 0.51), one_after_the_other=(False, 0.61))
+@cases(one_function_in_a_burst=([700],), one_after_the_other=([500, 45, 21, 13, 10, 8, 6],))
+def test_healthy_sibling_has_room_however_much_its_tenant_holds(counts):
+    shares = announce({})
+    for number, count in enumerate(counts):
+        for letter in [build_large(f"f{number}")] * count:
+            shares.add(letter)
+
+    assert (shares.should_discard(build_large("f0")), shares.should_discard(build_large("ok"))) == (
+        True,
+        False,
+    )
+
+
+def test_full_queue_discards_nothing_of_a_healthy_sibling():
+    shares = announce({})
+    shares.add(broken := build_large("broken"))
+
+    shares.record_full_queue(broken)
+
+    assert (shares.should_discard(broken), shares.should_discard(build_large("ok"))) == (True, False)
+
+
+@cases(at_once=(True, 0.51), one_after_the_other=(False, 0.7))
 def test_many_broken_functions_leave_other_tenants_their_room(at_once, limit):
     shares, letters = announce({}), [build_large(f"f{number}") for number in range(200)]
 
