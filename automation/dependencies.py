@@ -220,7 +220,9 @@ class Dependencies:
             self.services.trigger if settings.triggers else None,
             system,
             sends_to_broker=settings.switching_to != AMQP,
-            changes=TriggerChanges(self.services, self.broker, system) if sends_to_triggers else None,
+            changes=TriggerChanges(self.services, self.broker, self.state, system)
+            if sends_to_triggers
+            else None,
         )
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.unreachable_reason)
         self.poll_pods = self.pod_poller or self.pod_logs.pods

@@ -10,13 +10,15 @@ import contextlib
 import datetime
 import math
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple, Protocol
 
 from automation.errors import PlatformError
 from automation.events.event_content import JSON, Content
+from automation.events.model import FunctionId
 from automation.events.types import TYPE_PREFIX
 from automation.functions.pod_status import Json, condition
+from automation.functions.state import FunctionState
 from automation.outbox.cloudevents import encode_event
 from automation.outbox.sinks import EventRejected, EventSink
 from kn_common.system import System
@@ -28,8 +30,10 @@ MAX_PROBE_SECONDS: Final = 10.0
 """How long a function's readiness waits for its probe. Afterwards, doubts only cause duplicates."""
 _MAX_DELAY_SECONDS: Final = 3600.0
 """An older Trigger needs no probe, such as one from an earlier release."""
-_OVERTAKING_SECONDS: Final = 0.1
+OVERTAKING_SECONDS: Final = 0.1
 """Copies are delivered concurrently, so a probe can arrive before those just ahead of it."""
+RETRY_SECONDS: Final = 60.0
+"""The Trigger for custom events retries a copy within this time."""
 _CLOSED_SECONDS: Final = 60.0
 """A Trigger that still exists after this time has outlived a failed deletion."""
 _PROBE_INTERVAL_SECONDS: Final = 2.0
@@ -58,7 +62,15 @@ class _Times(NamedTuple):
 class TriggerChanges:
     """Thread-safe. Times are Unix times."""
 
-    def __init__(self, services: TriggerStore, broker: EventSink, system: System) -> None:
+    def __init__(
+        self,
+        services: TriggerStore,
+        broker: EventSink,
+        read_state: Callable[[FunctionId], FunctionState],
+        system: System,
+    ) -> None:
+        self._read_state = read_state
+        self._started_at = system.time()
         self._services = services
         self._broker = broker
         self._system = system
@@ -74,7 +86,7 @@ class TriggerChanges:
         self._times[name] = times = _read_times(trigger)
         now = self._system.time()
         is_due = now - self._probe_sent_at.get(name, -math.inf) >= _PROBE_INTERVAL_SECONDS
-        if is_due and now + _OVERTAKING_SECONDS < times.certain_from:
+        if is_due and now + OVERTAKING_SECONDS < times.certain_from:
             self._probe_sent_at[name] = now
             with contextlib.suppress(PlatformError, EventRejected):  # The next read sends another one.
                 self._send_probe(name, trigger["metadata"]["uid"])
@@ -102,11 +114,19 @@ class TriggerChanges:
         trigger = self._services.trigger(name) if _NAME.fullmatch(name) else None
         is_current = trigger and trigger["metadata"]["uid"] == attributes.get("triggeruid")
         if trigger and is_current and PROBED_AT not in _annotations(trigger):
+            retries_end_at = self._started_at + RETRY_SECONDS
+            if arrived_at < retries_end_at and self._was_requested_before_start(trigger):
+                arrived_at = retries_end_at  # Copies from a crash or an outage may still be on their way.
             self._services.annotate_trigger(name, {PROBED_AT: f"{arrived_at:.3f}"})
 
     def close(self, name: str) -> bool:
         """Announce the deletion of a Trigger. Return whether it exists. Raises PlatformError."""
         return self._services.annotate_trigger(name, {CLOSED_AT: f"{self._system.time():.3f}"})
+
+    def _was_requested_before_start(self, trigger: Json) -> bool:
+        state = self._read_state(FunctionId.from_labels(trigger))
+        times = state.build and state.build.requested_at, state.deployment and state.deployment.deployed_at
+        return any(time and time.timestamp() < self._started_at for time in times)
 
     def _send_probe(self, name: str, uid: str) -> None:
         attributes = {"specversion": "1.0", "id": str(self._system.uuid()), "type": PROBE_TYPE}
@@ -123,4 +143,4 @@ def _read_times(trigger: Json) -> _Times:
     bound_at = datetime.datetime.fromisoformat(since).timestamp() if since else -math.inf
     annotations = _annotations(trigger)
     probed_at = float(annotations.get(PROBED_AT, bound_at + _MAX_DELAY_SECONDS))
-    return _Times(bound_at, probed_at + _OVERTAKING_SECONDS, float(annotations.get(CLOSED_AT, -math.inf)))
+    return _Times(bound_at, probed_at + OVERTAKING_SECONDS, float(annotations.get(CLOSED_AT, -math.inf)))

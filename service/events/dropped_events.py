@@ -3,11 +3,11 @@
 The Trigger for custom events gets a copy of every event. `trigger_changes` explains how a copy is judged.
 """
 
+import asyncio
 import json
 import math
 from collections.abc import Mapping
 from functools import partial
-from typing import Final
 
 from automation.concurrency import large_payloads
 from automation.concurrency.requesters import PLATFORM, requester
@@ -19,12 +19,10 @@ from automation.events.model import FunctionId
 from automation.invocations.custom_events import UNREACHABLE_STATUS, DeadLetterSink
 from automation.invocations.function_lookups import FunctionLookups
 from automation.invocations.function_triggers import FunctionTriggers
+from automation.invocations.trigger_changes import OVERTAKING_SECONDS, RETRY_SECONDS
 from automation.outbox.sinks import EventRejected
 from components.manifests.function import start_source
 from kn_common.system import System
-
-_RETRY_SECONDS: Final = 60.0
-"""The Trigger for custom events retries a copy within this time."""
 
 
 class DroppedEvents:
@@ -44,6 +42,7 @@ class DroppedEvents:
         self._sink = sink
         self._threads = threads
         self._failed_at = -math.inf
+        self._checks = set[asyncio.Event]()
 
     def is_known_delivered(self, attributes: Mapping[str, str]) -> bool:
         """Return whether a start event that arrives now needs no check, without a request."""
@@ -59,6 +58,7 @@ class DroppedEvents:
         """Store the event unless it has certainly reached its function's queue. Raises PlatformError."""
         if not (function := _find_function(attributes)):
             return
+        self._checks.add(has_ended := asyncio.Event())
         try:
             function, tenant = await self._lookups.resolve(function), requester(function.owner)
             find_loss = partial(self._triggers.find_loss, was_checked=_was_checked(attributes))
@@ -67,11 +67,17 @@ class DroppedEvents:
         except PlatformError:
             self._failed_at = self._system.monotonic()
             raise
+        finally:
+            self._checks.remove(has_ended)
+            has_ended.set()
 
     async def receive_probe(self, attributes: Mapping[str, str], arrived_at: float) -> None:
-        """Record a probe, unless it may have overtaken a copy that is being retried. Raises PlatformError."""
+        """Record a probe once the copies ahead of it are handled, unless one failed. Raises PlatformError."""
+        await asyncio.sleep(OVERTAKING_SECONDS)
+        for has_ended in list(self._checks):
+            await has_ended.wait()
         changes = self._triggers.changes
-        if changes and self._system.monotonic() - self._failed_at > _RETRY_SECONDS:
+        if changes and self._system.monotonic() - self._failed_at > RETRY_SECONDS:
             await self._threads.run(partial(changes.receive_probe, attributes, arrived_at), PLATFORM)
 
     async def _store(self, headers: Mapping[str, str], body: bytes, reason: str, tenant: str) -> None:

@@ -1,5 +1,8 @@
 """A start event whose copy is delayed, while its function's Trigger is created or deleted."""
 
+import asyncio
+import datetime
+import threading
 import time
 from unittest.mock import Mock
 
@@ -8,7 +11,12 @@ import pytest
 from automation.errors import DependencyUnavailable
 from automation.functions.backlog import Backlog
 from automation.invocations.function_triggers import TRIGGER_CACHE_SECONDS, FunctionTriggers
-from automation.invocations.trigger_changes import MAX_PROBE_SECONDS, TriggerChanges
+from automation.invocations.trigger_changes import (
+    MAX_PROBE_SECONDS,
+    OVERTAKING_SECONDS,
+    RETRY_SECONDS,
+    TriggerChanges,
+)
 from automation.invocations.trigger_lifecycle import MAX_DRAIN_SECONDS, TriggerLifecycle
 from components.manifests.function import START_EVENT
 from components.naming.event_paths import CUSTOM_EVENTS_PATH
@@ -18,6 +26,7 @@ from tests.automation.fakes import Broker
 from tests.automation.tables import cases
 from tests.service.clients import Client
 from tests.service.messages import binary
+from tests.support.waiting import eventually_async
 
 
 class Cluster:
@@ -28,7 +37,8 @@ class Cluster:
             {"type": name, "status": "True", "lastTransitionTime": bound_at.isoformat()}
             for name in ("Ready", "SubscriptionReady")
         ]
-        metadata = {"uid": uid, "labels": {"parser-id": "p1"}, "annotations": {}}
+        labels = dict(pair.split("=") for pair in f"parser-id=p1,{FUNCTION.selector}".split(","))
+        metadata = {"uid": uid, "labels": labels, "annotations": {}}
         self.found = {"metadata": metadata, "status": {"conditions": conditions}}
 
     def trigger(self, name):
@@ -39,8 +49,10 @@ class Cluster:
         return True
 
 
-def start_replica(cluster, broker=None):
-    return FunctionTriggers(cluster.trigger, changes=TriggerChanges(cluster, broker or Broker(), REAL))
+def start_replica(cluster, broker=None, requested_at=None):
+    state = Mock(build=requested_at and Mock(requested_at=requested_at), deployment=None)
+    changes = TriggerChanges(cluster, broker or Broker(), lambda _: state, REAL)
+    return FunctionTriggers(cluster.trigger, changes=changes)
 
 
 def find_loss(replica, *, was_checked=False):
@@ -63,6 +75,21 @@ def test_copies_are_in_doubt_until_the_probe_has_passed_them():
     time.sleep(0.2)
     assert watching.find_loss(FUNCTION, ahead_of_probe, was_checked=False)
     assert (find_loss(watching), find_loss(other)) == ("", "")
+
+
+@pytest.mark.virtual_clock
+@cases(crash_during_the_deployment=(True,), deployment_after_the_start=(False,))
+def test_copy_that_is_retried_after_a_crash_is_in_doubt(has_crashed):
+    requested_at = REAL.now() + datetime.timedelta(seconds=-5 if has_crashed else 1)
+    replica = start_replica(Cluster(REAL.now()), broker := Broker(), requested_at)
+    time.sleep(2)
+    replica.check_delivery(FUNCTION)
+    replica.changes.receive_probe(broker.sent[0], time.time())
+
+    time.sleep(RETRY_SECONDS - 5)
+    assert bool(find_loss(replica)) == has_crashed
+    time.sleep(5)
+    assert not find_loss(replica)
 
 
 @pytest.mark.virtual_clock
@@ -105,22 +132,48 @@ def test_deletion_waits_for_the_replicas_and_the_queue(has_other_replicas, queue
     assert not find_loss(deleting)
 
 
-@cases((False,), (True,))
-async def test_late_copy_becomes_a_dead_letter(was_retried, make):
-    world = make(parts={"dead_letters": (sink := Mock())})
+@pytest.fixture
+async def world(make):
+    """Its function's Trigger has just been bound."""
+    world = make(parts={"dead_letters": Mock()})
     await world.deploy()
-    cluster, triggers = Cluster(REAL.now()), world.parts.triggers
-    triggers._find_trigger, triggers.changes._services = cluster.trigger, cluster
+    world.bound, triggers = Cluster(REAL.now()), world.parts.triggers
+    triggers._find_trigger, triggers.changes._services = world.bound.trigger, world.bound
     triggers._ready_at.clear()
+    return world
 
-    async def deliver_copy(event_id):
-        start = binary(START_EVENT, {}, id=event_id, source="network.notifi.tp1", subject="p1")
-        return (await Client(world.app).post_event(start, CUSTOM_EVENTS_PATH)).status_code
 
-    sink.store.side_effect = [DependencyUnavailable("the sink is down")] * was_retried + [None]
-    assert await deliver_copy("early") == (503 if was_retried else 202)
+async def deliver_copy(world):
+    start = binary(START_EVENT, {}, id="early", source="network.notifi.tp1", subject="p1")
+    return (await Client(world.app).post_event(start, CUSTOM_EVENTS_PATH)).status_code
+
+
+async def deliver_probe(world):
     probe = {name: value for name, value in world.starts.sent[0].items() if name != "data"}
     await Client(world.app).post_event(binary(probe.pop("type"), {}, **probe), CUSTOM_EVENTS_PATH)
 
+
+@cases((False,), (True,))
+async def test_late_copy_becomes_a_dead_letter(was_retried, world):
+    sink = world.parts.dead_letters
+    sink.store.side_effect = [DependencyUnavailable("the sink is down")] * was_retried + [None]
+    assert await deliver_copy(world) == (503 if was_retried else 202)
+    await deliver_probe(world)
+
     assert sink.store.call_args.args[0]["ce-id"] == "early"
-    assert bool(cluster.found["metadata"]["annotations"]) != was_retried
+    assert bool(world.bound.found["metadata"]["annotations"]) != was_retried
+
+
+async def test_probe_waits_for_a_copy_that_is_being_stored(world):
+    sink, is_released = world.parts.dead_letters, threading.Event()
+    sink.store.side_effect = lambda *_: is_released.wait(10)
+    copy = asyncio.create_task(deliver_copy(world))
+    await eventually_async(lambda: sink.store.called)
+
+    probe = asyncio.create_task(deliver_probe(world))
+    await asyncio.wait([probe], timeout=3 * OVERTAKING_SECONDS)
+    early = dict(world.bound.found["metadata"]["annotations"])
+    is_released.set()
+    await asyncio.gather(copy, probe)
+
+    assert (bool(early), bool(world.bound.found["metadata"]["annotations"])) == (False, True)
