@@ -33,8 +33,8 @@ The context bucket, whose objects are deleted after `storageContextDays` (7) unl
 - `builds/tenants/{tenant}/…`: the same index for each tenant. See `automation/concurrency/listings.py`.
 - `builds/plans/{expiry}/{tenant}/{parser}/{plan}`, `builds/parked-events/{plan}`: plans that are pending
   approval, and their events.
-- `builds/own-images/{tag or digest}`, `builds/unused-images.json`: the images that builds have pushed, and
-  since when each is unused.
+- `builds/own-images/{tag or digest}@{tenant}`, `builds/unused-images.json`: the images that builds have
+  pushed, and since when each is unused.
 - `runs/entries/{run}/…`: failed invocations. `runs/{functions,latest,tenants,correlated}/…` are their
   indexes.
 - `runs/failures/…`, `runs/failure-changes`: the summary of each function's failures, and when it changed.

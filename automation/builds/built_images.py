@@ -8,7 +8,8 @@ import datetime
 import json
 import logging
 import re
-from collections.abc import Set
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Set
 from typing import Final
 
 from automation.concurrency.listings import TenantKeys
@@ -79,7 +80,7 @@ def _key(third_party_id: str, base_layers_hash: str) -> str:
 
 
 OWN_IMAGES: Final = "builds/own-images/"
-"""Has an empty object for each tag and digest that a build has pushed."""
+"""Has an empty object `{tag or digest}@{tenant}` for each build's push, without an unknown tenant."""
 UNUSED_IMAGES: Final = "builds/unused-images.json"
 """Maps each unused digest to the time of the first pass of the cleanup that found it unused."""
 TAG_OR_DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}|[\w.-]+")
@@ -97,11 +98,11 @@ class OwnImages:
         """See UpdateObserver."""
 
     def after(self, old: FunctionState, new: FunctionState, event: Event | None) -> None:
-        """See UpdateObserver. The next pass of the cleanup adds what this fails to record."""
+        """Record an image when it enters a record, and when it leaves, in case it has not been recorded."""
         if not self._settings.deletes_images:
             return
         try:
-            self.add(self.find_in(new) - self.find_in(old))
+            self.add(self.find_in(new) ^ self.find_in(old), new.function.owner)
         except PlatformError as error:
             _LOG.warning("failed to record an image for cleanup", extra={"kl_error": error.message})
 
@@ -121,13 +122,32 @@ class OwnImages:
 
     def list_all(self) -> set[str]:
         """Return the recorded tags and digests. Raises DependencyUnavailable."""
-        return {key.removeprefix(OWN_IMAGES) for key in self._objects.keys(OWN_IMAGES)}
+        return set(self._read_tenants())
 
-    def add(self, references: Set[str]) -> None:
+    def select(self, tenants: Collection[str], tags: Iterable[str]) -> set[str]:
+        """Return the tags and digests that only these tenants have built. Raises DependencyUnavailable.
+
+        Those of the registry's `tags` that were built before the records are found by their names.
+        """
+        owners = set(tenants)
+        recorded = {
+            reference for reference, found in self._read_tenants().items() if found and found <= owners
+        }
+        return recorded | naming.select_image_tags(tags, tenants)
+
+    def add(self, references: Set[str], tenant: str = "") -> None:
         """Record tags and digests. Raises DependencyUnavailable."""
         for reference in sorted(references):
-            self._objects.put(OWN_IMAGES + reference, b"", "text/plain")
+            self._objects.put(f"{OWN_IMAGES}{reference}@{tenant}".removesuffix("@"), b"", "text/plain")
 
     def forget(self, reference: str) -> None:
         """Remove the record of a tag or a digest. Raises DependencyUnavailable."""
-        self._objects.delete(OWN_IMAGES + reference)
+        for key in [*self._objects.keys(f"{OWN_IMAGES}{reference}@"), OWN_IMAGES + reference]:
+            self._objects.delete(key)
+
+    def _read_tenants(self) -> dict[str, set[str]]:
+        tenants = defaultdict[str, set[str]](set)
+        for key in self._objects.keys(OWN_IMAGES):
+            reference, *tenant = key.removeprefix(OWN_IMAGES).split("@", 1)
+            tenants[reference].update(tenant)
+        return tenants

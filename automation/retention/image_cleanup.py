@@ -1,7 +1,7 @@
 """Deletes the images of builds from the registry once nothing uses them.
 
 The cleanup sees only this environment, and another may run an image from an external registry. Unless the
-operator sets a grace period, it therefore deletes only the images whose tag has the hash of a deleted tenant.
+operator sets a grace period, it therefore deletes only the images of deleted tenants.
 
 Only the platform's own builds are candidates. A tag's name does not prove who pushed it, so each build's tag
 and digest are recorded in the bucket. The digest also finds an image whose tag a later build has taken.
@@ -28,10 +28,9 @@ from automation.errors import DependencyUnavailable, RegistryAccessDenied
 from automation.functions import serialization
 from automation.periodic.periodic_tasks import ShouldStop
 from automation.plans.pending_plan_index import PendingPlanIndex
-from automation.ports import DeploymentEngine, ImageRegistry, Json, ObjectStore
+from automation.ports import DeploymentEngine, ImageRegistry, Json, ObjectStore, TaggedImage
 from automation.quotas.stage_expiries import Expiries
 from automation.quotas.tenant_records import TenantRecords
-from components import naming
 
 DELETED_TENANTS_SECONDS: Final = 6 * 3600.0
 """The interval without a grace period. A pass with candidates may request every manifest."""
@@ -91,10 +90,10 @@ class ImageCleanup:
             return 0
         # The candidates are listed before their users, so an image that is pushed meanwhile is no candidate.
         own, tags = self._own_images.list_all(), self._registry.list_tags()
-        of_deleted_tenants = naming.select_image_tags(tags, self._list_deleted_tenants())
+        of_deleted_tenants = self._own_images.select(self._list_deleted_tenants(), tags)
         self._own_images.add(of_deleted_tenants - own)
         own |= of_deleted_tenants
-        digests = {tags[tag].digest for tag in own & tags.keys()} | set(filter(_is_digest, own))
+        digests = _resolve(own, tags)
         used, references = set[str](), own | digests
         for text, built in self._read_users():
             if should_stop():
@@ -106,8 +105,7 @@ class ImageCleanup:
             if tag in used or tag not in deletable:
                 used |= {image.digest, *image.children}
 
-        candidates = digests if self._deletes_by_age else {tags[tag].digest for tag in deletable}
-        deleted = self._delete(self._start_grace_periods(candidates - used))
+        deleted = self._delete(self._start_grace_periods(_resolve(deletable, tags) - used))
         remaining_tags = {tag for tag, image in tags.items() if image.digest not in deleted}
         for reference in sorted(own - used - remaining_tags - digests):
             self._own_images.forget(reference)
@@ -120,7 +118,7 @@ class ImageCleanup:
         found = set[str]()
         if tenants := self._list_deleted_tenants():
             with self._tolerate_refusal():
-                found = naming.select_image_tags(self._registry.list_tag_names(), tenants)
+                found = self._own_images.select(tenants, self._registry.list_tag_names())
         return bool(found)
 
     def _list_deleted_tenants(self) -> list[str]:
@@ -179,8 +177,10 @@ class ImageCleanup:
         return [digest for digest, since in unused_since.items() if now - since >= self._grace_period]
 
 
-def _is_digest(reference: str) -> bool:
-    return reference.startswith(_DIGEST_PREFIX)
+def _resolve(references: Set[str], tags: Mapping[str, TaggedImage]) -> set[str]:
+    """Return the digests among these references, and those of their tags that exist."""
+    digests = {reference for reference in references if reference.startswith(_DIGEST_PREFIX)}
+    return digests | {tags[tag].digest for tag in references & tags.keys()}
 
 
 def _parse_times(body: bytes | None) -> Mapping[str, datetime.datetime]:

@@ -15,7 +15,6 @@ from automation.quotas.tenant_records import State, TenantRecord
 from automation.tenants import deletion, suspension
 from automation.tenants.erasure import COUNT_SECONDS, Erasure, ObjectCounts
 from automation.tenants.held_events import HeldEvents
-from components import naming
 from components.settings.tenant_quotas import Limits
 
 
@@ -112,11 +111,17 @@ class TenantManager:
 
     async def list_images(self, tenant: str) -> list[str] | None:
         """Return the tags that the cleanup finds after a tenant's deletion, or None if they are unknown."""
-        if not self.deps.settings.deletes_images:
+        deps = self.deps
+
+        def find() -> list[str]:
+            tags, states = set(deps.images.list_tag_names()), map(deps.state, deps.function_list.ids(tenant))
+            built = deps.own_images.select([tenant], tags).union(*map(deps.own_images.find_in, states))
+            return sorted(built & tags)
+
+        if not deps.settings.deletes_images:
             return []
         with contextlib.suppress(DependencyUnavailable, TimeoutError):
-            tags = await asyncio.wait_for(self.threads.call(self.deps.images.list_tag_names), COUNT_SECONDS)
-            return sorted(naming.select_image_tags(tags, [tenant]))
+            return await asyncio.wait_for(self.threads.call(find), COUNT_SECONDS)
         return None
 
     async def delete(self, tenant: str, sender: Sender) -> TenantRecord:

@@ -22,6 +22,7 @@ from components import naming
 from components.settings.approval_rules import GateSettings
 from components.settings.registry import RegistrySettings
 from components.settings.scan import ScanSettings
+from components.settings.tenants import TenantSettings
 from tests.automation.conftest import CODE, World
 from tests.automation.provenance.test_provenance import CLEAN, SBOM
 from tests.support.distribution import run_registry
@@ -56,7 +57,7 @@ class CleanupWorld(World):
 
     def build(self, code="pass"):
         """Build and roll out code. Return the image's digest."""
-        self.put(f"def handler(event):\n    {code}\n".encode())
+        self.put(f"def handler(event):\n    {code}\n".encode(), parser=self.function.parser_id)
         started = self.start(force=True)
         digest = self.push_build(started)
         self.complete(started, image_digest=digest)
@@ -309,6 +310,38 @@ async def test_default_deletes_only_the_images_of_deleted_tenants(by_default, re
 
     assert (world.run_pass(), world.run_pass(1439), world.run_pass(1), world.run_pass(1440)) == (0, 0, 1, 0)
     assert [world.has(digest) for digest in (gone, tagged, running, promoted)] == [False, True, True, True]
+
+
+@pytest.mark.parametrize("was_recorded", [True, False])
+@pytest.mark.parametrize(
+    ("tenant_id", "isolation"), [("acme", False), ("acme..a-preview-with-a-long-name", True)]
+)
+async def test_default_deletes_images_whose_tags_do_not_name_their_tenant(
+    tenant_id, isolation, was_recorded, make_world, registry
+):
+    world = make_world(
+        CleanupWorld,
+        registry=registry,
+        minutes=None,
+        environment="dev",
+        tenants=TenantSettings(isolation=isolation),
+    )
+    world.function = FunctionId("acme-2", "p1")
+    kept = world.build_and_remove()
+    world.function = FunctionId(tenant_id, "a-parser-whose-name-is-rather-long")
+    digests = [world.build("return 1"), world.build("return 1"), world.build("return 2")]
+    assert not naming.select_image_tags(registry.repository(world.settings.repository).list_tags(), ["acme"])
+    for key in [] if was_recorded else list(world.objects.keys("builds/own-images/")):
+        world.objects.delete(key)
+
+    world.do(world.delete())
+    world.clock.forward(hours=25)
+    world.cleanup.run_once()
+    world.delete_tenant("acme")
+
+    assert (world.run_pass(), world.run_pass(1440), world.run_pass(1440)) == (0, 3, 0)
+    assert (any(map(world.has, digests)), world.has(kept)) == (False, True)
+    assert {key.partition("@")[2] for key in world.objects.keys("builds/own-images/")} <= {"acme-2"}
 
 
 async def test_default_reads_no_manifest_without_images_of_deleted_tenants(by_default, monkeypatch):
