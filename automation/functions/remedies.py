@@ -108,11 +108,15 @@ def log_remedy(description: FunctionJson) -> Remedy:
 
 def resume_remedies(description: FunctionJson) -> tuple[Remedy, ...]:
     """Return the remedies for a held function. One that is not stopped yet may also be held by its tenant."""
-    tenant = stages.owner_of(description["third_party_id"])
+    tenant, name = stages.owner_of(description["third_party_id"]), function_name(description)
     return (
-        Remedy(label="Resume the tenant in all stages", page=f"tenants/{tenant}/resume")
+        Remedy(
+            label="Resume the tenant in all stages",
+            command=f"tenant resume {tenant}",
+            page=f"tenants/{tenant}/resume",
+        )
         if description.get("stopped")
-        else Remedy(label="Resume", page=f"functions/{function_name(description)}/resume"),
+        else Remedy(label="Resume", command=f"resume {name}", page=f"functions/{name}/resume"),
         Remedy(label="View the tenant", command="tenants", page=f"tenants?tenant={tenant}"),
     )
 

@@ -169,11 +169,11 @@ class TenantRecords:
         if record.is_being_deleted:
             raise Suspended(f"tenant {tenant} is being deleted", str(function or ""))
         if record.state != State.ACTIVE:
-            raise Suspended(
-                f"tenant {tenant} is suspended; ask the operator to resume it", str(function or "")
-            )
+            remedy = f"an operator can resume it (CLI: `kn-lambda tenant resume {tenant}`)"
+            raise Suspended(f"tenant {tenant} is suspended; {remedy}", str(function or ""))
         if function and record.suspends(function):
-            raise Suspended(f"{function.label} is paused; ask the operator to resume it", str(function or ""))
+            remedy = f"an operator can resume it (CLI: `kn-lambda resume {function}`)"
+            raise Suspended(f"{function.label} is paused; {remedy}", str(function))
 
     def override_limits(self, limits: BuildLimits, quota: Quota) -> BuildLimits:
         """Return the limits of the queue of builds or of Jobs, with those of the records."""

@@ -180,7 +180,7 @@ def error_from_response(response: Response, path: str) -> CommandError:
         else "",
     }
     if response.field("error_type") in ("suspended", "tenant_deleted"):
-        hints[403] = "tenants"
+        hints[403] = ""  # The message has the remedy.
     default_status = Exit.UNREACHABLE if response.status == 429 or response.status >= 500 else Exit.FAILED
     return ResponseError(
         response, message, _EXIT_STATUSES.get(response.status, default_status), hints.get(response.status, "")

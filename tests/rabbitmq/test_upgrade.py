@@ -47,6 +47,7 @@ EXPECTED_CHANGES = (
     r" quotas \w+ limit: None became",
     r" stopped: False became True$",
     r" (line|title): '.he function is paused, or its tenant is suspended' became",
+    r" remedies command: '' became '(tenant )?resume ",
     r" remedies page: 'tenants' became 'tenants\?tenant=suspended'$",
 )
 """The effects of the messages that are sent after the state is read, of new defaults, and of new advice."""

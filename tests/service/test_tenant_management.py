@@ -195,6 +195,20 @@ async def test_suspension_refuses_new_work_in_all_stages_and_replicas(world):
         await replica.close()
 
 
+@cases(("pause acme/app", "resume acme/app"), ("tenant suspend acme", "tenant resume acme"))
+async def test_rejected_invocation_names_the_command_that_resumes(command, remedy, world, terminal):
+    await world.create("acme/app")
+    kn = await terminal(world)
+    assert (await kn(*command.split()))[0] == 0
+    await world.settle()
+
+    _, _, error = await kn("invoke", "acme/app")
+
+    assert (f"kn-lambda {remedy}" in error, "see:" in error) == (True, False)
+    assert f"next: kn-lambda {remedy}" in "".join((await kn("describe", "acme/app"))[1:])
+    assert (await kn(*remedy.split()))[0] == 0
+
+
 async def test_pause_holds_events_and_resuming_restores_the_objects(world):
     def read_specs():
         return {
