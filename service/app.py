@@ -178,11 +178,19 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     sessions = Sessions(tokens, time.time) if settings.console else None
     identities = _create_identities(settings.identity) if sessions and settings.identity else None
     rejected_events = clients.add(RejectedEvents(settings.refused_events_url))
+    suspended = SuspendedEvents(
+        deps.tenants,
+        automation.held_events,
+        automation.lookups,
+        automation.readers,
+        automation.stored_callbacks,
+    )
     deliveries = clients.add(
         DeliveryEndpoint(
             service,
             event_authenticator,
             rejected_events,
+            suspended,
             automation.lookups,
             automation.stored_events,
             deps.settings,
@@ -203,9 +211,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         custom_events=automation.custom_events,
         stored_events=automation.stored_events,
         invoker=automation.invoker,
-        suspended=SuspendedEvents(
-            deps.tenants, automation.held_events, automation.lookups, automation.readers
-        ),
+        suspended=suspended,
         dropped=dropped,
     )
     publishing = PublishEndpoint(

@@ -250,6 +250,7 @@ def create_automation(deps: Dependencies) -> Automation:
         skipped_events=skipped_events,
         resolve=lookups.resolve,
         require_room=stored_callbacks.require_room,
+        require_may_run=stored_callbacks.require_may_run,
         periodic_tasks=periodic_tasks,
         readers=readers,
         system=system,

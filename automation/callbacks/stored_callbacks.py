@@ -25,10 +25,11 @@ from automation.callbacks.callback_requests import Receiver, send_callback
 from automation.concurrency.listings import TenantKeys
 from automation.concurrency.requesters import PLATFORM, requester
 from automation.concurrency.threads import BoundedExecutor
-from automation.errors import CallbackFailed, InvalidEvent, OutcomesFull
+from automation.errors import CallbackFailed, InvalidEvent, OutcomesFull, Suspended
 from automation.events.function_ids import NAME
+from automation.events.model import FunctionId
 from automation.functions.lost_outcomes import LostOutcomes
-from automation.functions.waiting_outcomes import RETENTION_SECONDS, TenantOutcomes, WaitingOutcomes
+from automation.functions.waiting_outcomes import NO_ROOM, RETENTION_SECONDS, TenantOutcomes, WaitingOutcomes
 from automation.outbox.cloudevents import Message
 from automation.outbox.sinks import AsyncEventSink
 from automation.periodic.periodic_tasks import Isolated, ShouldStop
@@ -99,6 +100,11 @@ class StoredCallbacks:
     def may_run(self, tenant: str) -> bool:
         """Return whether a tenant's functions may get the events that were accepted. Thread-safe."""
         return self.waiting.room.may_run(tenant)
+
+    def require_may_run(self, function: FunctionId) -> None:
+        """Raise Suspended if an event that the Broker has accepted for a function must be held."""
+        if not self.may_run(function.owner):
+            raise Suspended(NO_ROOM, str(function))
 
     async def add(self, tenant_id: str, receiver: Receiver, request: Message) -> None:
         """Store a callback that has failed, whether or not its tenant has room."""

@@ -16,6 +16,8 @@ RETENTION_SECONDS: Final = 7 * 24 * 3600.0
 """An older outcome is deleted if one more attempt fails."""
 FULL_SHARE: Final = 0.8
 """The share of its limit at which a backlog is full. A tenant's outcomes may be as large."""
+NO_ROOM: Final = "its tenant has no room for more outcomes or held events"
+"""Why an event fails that could neither run nor wait."""
 _SHORT_OF_ROOM: Final = 8
 _OUT_OF_ROOM: Final = 10
 """The sizes of all outcomes together, as multiples of one tenant's limit."""

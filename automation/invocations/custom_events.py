@@ -42,6 +42,7 @@ from automation.events.model import CustomEvent, FunctionDeploy, FunctionId, Inv
 from automation.events.outbox_events import derive_event_id
 from automation.events.parser import ACCEPTED_TYPES, is_custom_type
 from automation.events.tenant_checks import translate_violations
+from automation.functions.waiting_outcomes import NO_ROOM
 from automation.invocations import event_routes
 from automation.invocations.chains import CHAIN_ATTRIBUTES, MAX_HOPS, Chain, describe_long_chain
 from automation.invocations.delayed_events import DelayedEvents
@@ -399,7 +400,7 @@ class CustomEventRouter:
 
     def _hold(self, event: HttpEvent, function: FunctionId, trace: TraceContext) -> None:
         if not self._defer(function, next(start_events(event, [function], trace))):
-            self._fail(event, function, "its tenant has no room for more outcomes or held events", trace)
+            self._fail(event, function, NO_ROOM, trace)
 
     def _fail(self, event: HttpEvent, function: FunctionId, reason: str, trace: TraceContext) -> None:
         """Give a subscriber a dead letter. Whoever stores it publishes the outcome."""

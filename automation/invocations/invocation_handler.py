@@ -59,6 +59,8 @@ class InvocationHandler:
     resolve: Callable[[FunctionId], Awaitable[FunctionId]]
     require_room: Callable[[str], None]
     """Raises OutcomesFull if the outcomes of a tenant ID, or of a shared event for "", would have no room."""
+    require_may_run: Callable[[FunctionId], None]
+    """The same for an event that the Broker has accepted. It raises Suspended, so that the event is held."""
     periodic_tasks: PeriodicTasks
     readers: BoundedExecutor
     system: System
@@ -66,10 +68,11 @@ class InvocationHandler:
 
     async def handle(self, event: Invocation | JobStart | CustomEvent) -> Reply:
         """Return the reply to an event. Raises PlatformError."""
-        if not (event.meta.is_from_broker or isinstance(event, CustomEvent)) and (
-            isinstance(event, JobStart) or not event.waits
-        ):
-            self.require_room(event.function.third_party_id)
+        if isinstance(event, JobStart) or (isinstance(event, Invocation) and not event.waits):
+            if event.meta.is_from_broker:
+                self.require_may_run(event.function)
+            else:
+                self.require_room(event.function.third_party_id)
         if isinstance(event, JobStart):
             return await self._start_job(event)
         if isinstance(event, CustomEvent):

@@ -6,7 +6,7 @@ An object has a JSON line with the headers, and the body.
 
 A Trigger cannot be paused, and loses its queue when it is deleted. In both delivery modes, the events of a
 suspended function therefore go to the control plane, as those of a durable function do. With Triggers, a
-tenant that has no room for outcomes gets its custom events held here too.
+tenant that has no room for outcomes gets its events held here too.
 """
 
 import contextlib
@@ -92,6 +92,10 @@ class HeldEvents:
             if name.startswith((PREFIX, "content-type", *TRACE))
         }
         stored, deps = json.dumps(kept).encode() + b"\n" + body, self._deps
+        now, record = deps.clock().timestamp(), deps.tenants.read(function.owner)
+        # `Suspensions` looks for an active function's events only if the record has changed recently.
+        if not record.suspends(function) and record.changed_at < now - MAX_AGE_SECONDS:
+            deps.tenants.update(function.owner, partial(replace, changed_at=now))
         if has_room := self._budget.spend(function, compute_cost(len(stored), 1)):
             event_id = restore_attributes(parse_http_event(kept.items(), body).attributes).get("id", "")
             key = f"{_start_key(function, deps.clock())}_{digest_id(event_id)}_{deps.system.uuid().hex}"
@@ -100,10 +104,6 @@ class HeldEvents:
 
     def defer(self, function: FunctionId, start: Message) -> bool:
         """Store the start event of an active function, until its tenant has room for outcomes again."""
-        tenants, now = self._deps.tenants, self._deps.clock().timestamp()
-        # `Suspensions` looks for the events of a tenant whose record has changed recently.
-        if tenants.read(function.owner).changed_at < now - MAX_AGE_SECONDS:
-            tenants.update(function.owner, partial(replace, changed_at=now))
         return self.add(function, {"content-type": start.content_type, **start.headers}, start.body)
 
     def list_functions(self, tenant: str = "") -> list[FunctionId]:

@@ -34,16 +34,19 @@ from automation.events.model import FunctionId
 from automation.events.outcome_events import mark_discarded
 from automation.events.size_limits import MAX_MESSAGE_BYTES
 from automation.events.trace_context import CORRELATION_HEADER
+from automation.functions.waiting_outcomes import NO_ROOM
 from automation.invocations.function_events import is_event
 from automation.invocations.function_lookups import FunctionLookups
 from automation.invocations.gateway_errors import is_activator_timeout
+from automation.invocations.routing_decisions import describe_missed
 from automation.invocations.stored_events import StoredEvents
 from automation.settings import AutomationSettings
 from components.manifests.function import TIMEOUT_MARGIN
 from components.manifests.function_defaults import MAX_TIMEOUT_SECONDS
-from components.naming.event_paths import FUNCTION_DELIVERY_PATH, SINGLE_ATTEMPT_QUERY
+from components.naming.event_paths import FUNCTION_DELIVERY_PATH, SINGLE_ATTEMPT_QUERY, WAITING_HEADER
 from service.dependencies import ServiceDependencies
 from service.events.rejected_events import RejectedEvents
+from service.events.suspended_events import SuspendedEvents
 from service.http.request_body import SMALL_BODY_BYTES, ByteBudget
 from service.rest.parameters import function_from_path
 from service.routes.authorization import INVOKE_PERMISSION, EventAuthenticator
@@ -66,6 +69,7 @@ class DeliveryEndpoint:
         service: ServiceDependencies,
         authenticator: EventAuthenticator,
         rejected: RejectedEvents,
+        suspended: SuspendedEvents,
         lookups: FunctionLookups,
         stored_events: StoredEvents,
         settings: AutomationSettings,
@@ -73,6 +77,7 @@ class DeliveryEndpoint:
         self._service = service
         self._authenticator = authenticator
         self._rejected = rejected
+        self._suspended = suspended
         self._lookups = lookups
         self._stored_events = stored_events
         self._settings = settings
@@ -102,7 +107,16 @@ class DeliveryEndpoint:
         async with budget.reserve(int(length[:12]) if length.isdecimal() else SMALL_BODY_BYTES):
             body = await self._service.read(request, limit_bytes=MAX_MESSAGE_BYTES)
             self._authenticator.admit(request, body, INVOKE_PERMISSION)
-            response = reject_oversized(await self._send(url, headers, body, function.owner))
+            if self._suspended.outcomes.may_run(function.owner):
+                response = reject_oversized(await self._send(url, headers, body, function.owner))
+            elif await self._is_retried_in_order(function):
+                request.scope["relayed"] = True  # It is no error of the control plane.
+                return Response(status_code=503, headers={WAITING_HEADER: "true"})
+            elif await self._suspended.hold(request, body, str(function)):
+                return Response(status_code=202)
+            else:
+                status, error = describe_missed(NO_ROOM)
+                response = HttpResponse(status, {}, error)
             if is_activator_timeout(response.status, response.body) and self._lookups.find_shortage(function):
                 response = _NO_CAPACITY
             if request.url.query == SINGLE_ATTEMPT_QUERY:

@@ -1,4 +1,4 @@
-"""Holds the Broker's events for suspended functions, and discards those of deleted tenants."""
+"""Holds the Broker's events for functions that must not run, and discards those of deleted tenants."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -7,6 +7,7 @@ from functools import partial
 from starlette.requests import Request
 from starlette.responses import Response
 
+from automation.callbacks.stored_callbacks import StoredCallbacks
 from automation.concurrency import large_payloads
 from automation.concurrency.requesters import requester
 from automation.concurrency.threads import BoundedExecutor
@@ -30,6 +31,7 @@ class SuspendedEvents:
     held: HeldEvents
     lookups: FunctionLookups
     threads: BoundedExecutor
+    outcomes: StoredCallbacks
 
     async def delivery_settings(self, function: FunctionId) -> Mapping[str, object]:
         """Return a function's settings for the consumer.
@@ -52,14 +54,17 @@ class SuspendedEvents:
         """Acknowledge a refused event if the Broker had already accepted it. Otherwise raise the error."""
         if not is_from_broker(request):
             raise error
-        if not (isinstance(error, TenantDeleted) or await self._hold(request, body, error.function)):
+        if not (isinstance(error, TenantDeleted) or await self.hold(request, body, error.function)):
             raise error
         return Response(status_code=202)
 
-    async def _hold(self, request: Request, body: bytes, full_name: str) -> bool:
+    async def hold(self, request: Request, body: bytes, full_name: str) -> bool:
+        """Store an event from the Broker, unless its tenant is gone. Return False if that fails."""
         tenant_id, _, name = full_name.partition("/")
         if request.state.context.message_id or not (TENANT_ID.accepts(tenant_id) and NAME.accepts(name)):
             return False
+        if self.records.get(tenant_id).is_gone:
+            return True
         event = await large_payloads.run(len(body), parse_http_event, request.headers.items(), body)
         if event.attributes["type"] == f"{TYPE_PREFIX}invoke.sync":
             return False

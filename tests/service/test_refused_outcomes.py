@@ -2,17 +2,23 @@
 
 import asyncio
 import json
+from unittest.mock import Mock
 
 import pytest
 
+from automation.consumer.ordered_failures import Head
 from automation.dead_letters import display
 from automation.events.outcome_events import SUCCESS
 from automation.functions.waiting_outcomes import WaitingOutcomes
 from automation.invocations.subscribers import Subscription
 from automation.outbox.sinks import EventNotAccepted, EventRejected
 from automation.quotas.tenant_records import State, TenantRecord
+from components.manifests.function import START_EVENT
 from components.naming.event_paths import CALLBACK_RECEIVER_HEADER, CUSTOM_EVENTS_PATH
 from components.settings.functions import FunctionSettings
+from local.emulator.eventing.delivery import Delivery, Route
+from local.emulator.eventing.messages import Message
+from local.emulator.eventing.retries import Policy, Response
 from tests.automation.fakes import Broker
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text
@@ -21,7 +27,7 @@ from tests.service.rest_harness import bearer, client_of
 from tests.service.test_backlogs import AMQP, INVOKE, ORDER
 from tests.service.test_backlogs import deployed as deployed
 from tests.service.test_backlogs import neighbours as neighbours
-from tests.service.test_tenant_management import Platform
+from tests.service.test_tenant_management import JOB_START, Platform
 
 PATH = "/tenants/tp1/outcomes"
 
@@ -206,3 +212,59 @@ async def test_shared_events_of_a_tenant_without_room_are_held_until_it_has_room
     first, released = world.starts.sent
     assert (released["source"], released["invocation"]) == ("network.notifi.other", first["invocation"])
     assert not world.parts.tenants.get("other").changed_at
+
+
+@pytest.fixture
+async def stopped(make, backend, program):
+    """A platform whose tenant acme has no room for outcomes."""
+    world = make(Platform, parts={"outcome_sink": backend}, refused_events_url=program.url)
+    await world.create("acme/app")
+    world.automation.stored_callbacks.waiting = WaitingOutcomes(limit_bytes=16 * 1024)
+    await deliver(world, tenant="acme")
+    return world
+
+
+async def relay(world):
+    start = binary(START_EVENT, {"n": 1}, id="direct", source="network.notifi.acme", subject="app")
+    return await Client(world.app).post_event(start, "/delivery/acme/app")
+
+
+@cases(
+    start_event=(relay,),
+    durable_start=(lambda world: world.deliver("direct"),),
+    invocation=(lambda world: world.post("invoke.async", "acme/app", {}, "/"),),
+    job=(lambda world: world.post(JOB_START, "acme/app", {"payload": 1}, "/"),),
+)
+async def test_events_from_the_broker_are_held_until_their_tenant_has_room(send, stopped, backend):
+    assert (await send(stopped)).status_code == 202
+    await stopped.settle()
+    assert stopped.starts.sent == []
+    assert (await stopped.api.json("/functions/acme/app"))["status"]["backlog"]["events"] == 1
+
+    backend.error = None
+    await stopped.automation.stored_callbacks.run_once()
+    await stopped.settle()
+    assert (len(stopped.starts.sent), list(stopped.objects.keys("runs/held/acme/"))) == (1, [])
+
+
+async def test_event_that_cannot_be_held_is_a_dead_letter(stopped, program, monkeypatch):
+    monkeypatch.setattr(stopped.automation.held_events, "add", lambda *_: False)
+
+    response = await relay(stopped)
+
+    assert (response.status_code, "no room for more outcomes" in response.text) == (422, True)
+    assert [request.split()[0] for request in program.asked] == ["POST"]
+
+
+async def test_ordered_event_stays_first_in_its_queue_without_a_failure(stopped):
+    assert (await stopped.request_deployment("acme/app", ordered=True)).is_success
+    stopped.ready()
+
+    async def send(*_):
+        response = await relay(stopped)
+        return Response(response.status_code, dict(response.headers), response.content)
+
+    head, route = Head(0), Route("url", None, Policy(), stopped.function, is_ordered=True)
+    result = await Delivery(Mock(send=send), Mock()).attempt_in_order(Message({}), route, head)
+
+    assert (result, head, list(stopped.objects.keys("runs/held/"))) == ((False, None), Head(0), [])

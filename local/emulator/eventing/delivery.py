@@ -13,7 +13,7 @@ from automation.dead_letters.outcomes import build_local_outcome
 from automation.events.model import FunctionId
 from automation.events.outcome_events import InvocationIds
 from automation.invocations.routing_decisions import describe_missed
-from components.naming.event_paths import MISSED_HEADER
+from components.naming.event_paths import MISSED_HEADER, WAITING_HEADER
 from local.emulator.eventing.messages import InvalidEventError, Message, decode, is_event
 from local.emulator.eventing.retries import Policy, Response
 from local.emulator.eventing.sender import Sender
@@ -89,6 +89,8 @@ class Delivery:
         response, reply = _parse_reply(
             await self._sender.send(route.subscriber, message, route.policy.timeout)
         )
+        if WAITING_HEADER in response.headers:
+            return False, None
         result = await reveal_failure(
             HttpResponse(max(0, response.status), dict(response.headers), response.body)
         )
