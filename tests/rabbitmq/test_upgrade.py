@@ -43,6 +43,8 @@ EXPECTED_CHANGES = (
     r"^ /runs(\?third_party_id=(busy|failing)\S+)? (count|continue):",
     r" (last_failure|invocations): None became",
     r"/suspended/parser status backlog events: [05] became 7$",
+    r" conditions \w+: '(events are waiting: )?5 events, oldest \w+' became '.*7 events, ",  # after a minute
+    r" remedies page: '' became 'functions/suspended/parser/purge'$",
     r" note: 'Its events are held",
     r" quotas \w+ limit: None became",
     r" stopped: False became True$",
