@@ -20,7 +20,7 @@ class QuotasArgs:
     capacity: Capacity
     """Capacity for functions, builds and the control plane."""
     triggers: int
-    """Number of the control plane's Triggers. Each has a dispatcher that runs permanently."""
+    """Number of dispatchers for the control plane's Triggers. They run permanently."""
     executor: Compute = EXECUTOR
     """Resources of a build's executor."""
     consumer: bool = False

@@ -78,7 +78,8 @@ def _pods(manifest: Manifest, min_replicas: Mapping[str, int]) -> Iterator[Resou
         quantities = {
             name: annotations.get(f"{_DISPATCHER}/{name}-request", "0") for name in ("cpu", "memory")
         }
-        yield from [_parse_resources(quantities)] * DISPATCHER_PODS[kind]
+        has_own_sink = kind == "Trigger" and "deadLetterSink" in spec.get("delivery", {})
+        yield from [_parse_resources(quantities)] * (DISPATCHER_PODS[kind] + has_own_sink)
 
 
 def pending_requests(cluster: Cluster, manifests: Sequence[Manifest]) -> list[Resources]:

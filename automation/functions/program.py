@@ -49,6 +49,8 @@ from kn_common import quantities
 
 START_EVENTS: Final = "start_events"
 """Stack output with the URL that receives a durable function's start events."""
+DEAD_LETTERS: Final = "dead_letters"
+"""Stack output with the dead letter sink, for a function whose Trigger may not inherit the Broker's."""
 SWITCHING_TO: Final = "switching_to"
 """Output with the new delivery mode, while the environment runs both."""
 TENANT_ISOLATION: Final = "tenant_isolation"
@@ -70,6 +72,7 @@ OLD_INSTANCES: Final = "old_instances"
 APPLIED_OUTPUTS: Final = frozenset(
     {
         START_EVENTS,
+        DEAD_LETTERS,
         SWITCHING_TO,
         TENANT_ISOLATION,
         SCHEDULE_IMAGE,
@@ -169,8 +172,12 @@ def template_digest_of(service: Mapping[str, Any]) -> str:
 def environment_outputs(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:
     """Return the outputs that follow the environment. A stack with other values must be updated."""
     placement = settings.tenants.placement_of(state.function.owner, Workload.FUNCTIONS).pod_fields()
+    has_attempts = settings.triggers and state.applied and state.applied.configuration.retry_attempts
     return {
         START_EVENTS: start_events_url(state, settings),
+        DEAD_LETTERS: settings.refused_events_url
+        if has_attempts or start_events_url(state, settings)
+        else "",
         SCHEDULE_IMAGE: schedule_image(state, settings),
         # Functions must get the new BROKER_URL while the old one still exists.
         SWITCHING_TO: settings.switching_to if state.deployment else "",
@@ -317,6 +324,8 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         role_arn=role_arn,
         trigger=settings.triggers,
         start_events_url=start_events_url(state, settings),
+        is_held=state.suspended and not state.is_durable,
+        dead_letter_uri=settings.refused_events_url,
         report_context=bool(settings.delivery.scheduler_uri),
         report_refused=settings.function_report_refused and not settings.checks_events_of(state.function),
         sends_records=records is RecordSupport.KNOWN,

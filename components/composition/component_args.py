@@ -354,14 +354,15 @@ def stores_rejected_events(args: PlatformSettings) -> bool:
 
 
 def triggers(args: PlatformSettings) -> int:
-    """Return the number of the platform's own Triggers."""
+    """Return the number of dispatchers for the platform's own Triggers."""
     custom_events = 1  # delivers all events that functions can subscribe to
+    dead_letters = custom_events + bool(args.delivery.outcome_callback_uri)  # of those with long retries
     own = group_by_trigger(
         event_types(args),
         is_shared=True,
         separates_responses=bool(args.delivery.outcome_callback_uri),
     )
-    return len(own) + custom_events + args.gitops.triggers + stores_rejected_events(args)
+    return len(own) + custom_events + dead_letters + args.gitops.triggers + stores_rejected_events(args)
 
 
 def broker(args: PlatformSettings, namespace: pulumi.Output[str]) -> BrokerArgs:

@@ -84,7 +84,7 @@ def platform_compute(
 ) -> Compute:
     """Return the resources of the platform's own pods.
 
-    `triggers` is the number of the control plane's Triggers. Every function adds its Trigger's
+    `triggers` is the number of dispatchers for the control plane's Triggers. Every function adds its own
     dispatcher. A rolling update adds one pod each for the control plane and the dead letter handler. The
     RabbitmqSource's adapter is as large as a dispatcher. The dispatchers of the control plane's own Triggers
     are smaller, but are counted at full size. `consumers` is the number of the consumer's pods. The

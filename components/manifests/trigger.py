@@ -1,7 +1,8 @@
 """Knative Triggers.
 
-They have no dead letter sink of their own and use the Broker's. Otherwise each would get a second queue and
-dispatcher for its dead letters (eventing-rabbitmq, pkg/reconciler/trigger/trigger.go).
+Only a Trigger without a delivery spec uses the Broker's dead letter sink. Any other needs its own, which
+costs a second queue and dispatcher. Without one, it drops the events that it gives up, and those in progress
+when its dispatcher stops (eventing-rabbitmq, pkg/reconciler/trigger/trigger.go and pkg/dispatcher).
 """
 
 import dataclasses
@@ -37,6 +38,8 @@ requeues an unacknowledged message after 30 minutes.
 IN_BACKGROUND: Final = {"pulumi.com/deletionPropagationPolicy": "background"}
 """Annotation that deletes an object without waiting the 30 seconds that its pods take to exit."""
 
+DEAD_LETTER_SERVICE: Final = "knative-lambda-dlq-handler"
+
 MAX_PARALLELISM: Final = 50
 """The maximum number of concurrent deliveries of a Trigger."""
 
@@ -61,17 +64,20 @@ def trigger(
     parallelism: int = MAX_PARALLELISM,
     dispatcher: Compute = DISPATCHER,
     delivery: Manifest | None = None,
+    dead_letter_uri: str = "",
 ) -> Manifest:
     """Return a Trigger of the RabbitMQ broker.
 
-    `parallelism` is the number of concurrent deliveries. Without `attributes` it receives all events.
+    `parallelism` is the number of concurrent deliveries. Without `attributes` it receives all events. With
+    `delivery`, dead letters go to `dead_letter_uri`, or else to the dead letter handler in this namespace.
     """
+    dead_letters = sink(namespace, uri=dead_letter_uri, service=DEAD_LETTER_SERVICE)
     pods = {f"{_RABBITMQ}/parallelism": str(parallelism), **compute_annotations(dispatcher)}
     spec = {
         "broker": broker,
         **({"filter": {"attributes": attributes}} if attributes else {}),
         "subscriber": subscriber,
-        **({"delivery": delivery} if delivery else {}),
+        **({"delivery": {**delivery, "deadLetterSink": dead_letters}} if delivery else {}),
     }
     metadata = object_meta(name, namespace, labels, {**IN_BACKGROUND, **pods})
     return manifest_of("eventing.knative.dev/v1", "Trigger", metadata, spec=spec)

@@ -99,6 +99,7 @@ def test_uri_settings_replace_subscriber_and_sink():
         eventing-knative-lambda-commands-trigger spec subscriber: {{uri: http://service.test/}}
         eventing-foreign-events-trigger spec subscriber: {{uri: {SERVICE}:8082/foreign-events}}
         eventing-broker spec delivery deadLetterSink: {{uri: http://letters.test/}}
+        eventing-foreign-events-trigger spec delivery deadLetterSink: {{uri: http://letters.test/}}
         eventing-refused-trigger: null
         dead-letters: null
     """)

@@ -83,10 +83,10 @@ def test_quota_grows_with_build_and_scan_resources(options, of_build, times, pod
     [
         (
             {"rabbitmqManaged": "false"},
-            52 + 20 + 4 + 1 + 10,
+            52 + 20 + 5 + 1 + 10,
         ),  # warm instances, dispatchers, a scan, schedules
-        ({"quotaPods": "7"}, 87 - 40 + 7 - 1 + 1),  # that example has no scan, but outcome callbacks
-        ({"gitopsEnabled": "true"}, 87 + 8),
+        ({"quotaPods": "7"}, 88 - 40 + 7 - 1 + 2),  # that example has no scan, but outcome callbacks
+        ({"gitopsEnabled": "true"}, 88 + 8),
         ({"eventingDelivery": "amqp"}, 40 + 5 + 2 + 2 + 2 + 1 + 10),  # service, sink, consumer and schedules
         ({"eventingDelivery": "amqp", "environment": "prd"}, 200 + 20 + 11 + 3 + 3 + 1 + 10),
     ],

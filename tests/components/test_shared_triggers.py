@@ -68,6 +68,7 @@ def test_outcome_callbacks_get_their_own_trigger_and_a_way_to_the_receiver():
     assert list_filters(declared) == list_filters(environment()) | responses
     triggers = {each["metadata"]["name"]: each["spec"] for each in declared.of_kind("Trigger").values()}
     assert sum(range(triggers["knative-lambda-responses"]["delivery"]["retry"])) > 600
+    assert all("deadLetterSink" in spec["delivery"] for spec in triggers.values() if "delivery" in spec)
     assert "delivery" not in triggers[naming.INVOCATIONS_TRIGGER]
     policies = {each["metadata"]["name"]: each["spec"] for each in declared.of_kind("NetworkPolicy").values()}
     shop = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "shop"}}}

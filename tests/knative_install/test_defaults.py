@@ -175,6 +175,17 @@ def test_dead_letter_is_replayed(workstation, list_received, marker):
     eventually(lambda: len(list_received(marker)) == 2, SECONDS)
 
 
+def test_trigger_with_its_own_retries_has_dead_letters(workstation, installation):
+    spec = {"on": ["twice.sent"], "retries": {"errors": "all", "attempts": 2}}
+    workstation.deploy("twice", spec, {"handler.py": "def handler(event):\n    raise ConnectionError\n"})
+
+    workstation.run("send", "twice.sent", "{}")
+
+    eventually(lambda: "default/twice" in workstation.run("dlq", "ls"), SECONDS)
+    workstation.run("dlq", "purge", "--yes")
+    workstation.run("delete", "twice", "--yes")
+
+
 def test_durable_run(workstation, workflow):
     def find_runs(state):
         return [

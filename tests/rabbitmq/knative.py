@@ -66,15 +66,16 @@ class Broker:
         """Deliver what the Trigger asks for, through a proxy if need be."""
         name = trigger["metadata"]["name"]
         self._queue(name, _EXCHANGE, trigger["spec"].get("filter", {}).get("attributes", {}))
+        delivery = trigger["spec"].get("delivery")
         reader = {
             "QUEUE_NAME": name,
             "SUBSCRIBER": subscriber,
-            "DLX_NAME": _DEAD_LETTERS,
+            "DLX_NAME": "" if delivery and "deadLetterSink" not in delivery else _DEAD_LETTERS,
             "TIMEOUT": self._timeout,
             "PARALLELISM": trigger["metadata"]["annotations"][_PARALLELISM],
             "HTTP_PROXY": proxy,
         }
-        overrides = _variables(trigger["spec"]["delivery"]) if "delivery" in trigger["spec"] else {}
+        overrides = _variables(delivery) if delivery else {}
         if previous := self._processes.get(name):  # The Trigger has changed, and keeps its queue.
             previous.kill()
             previous.wait()

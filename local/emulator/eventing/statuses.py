@@ -50,8 +50,8 @@ def view_trigger(find: Lookup, trigger: Json) -> TriggerView:
     subscriber, subscriber_resolved = _subscriber(find, spec.get("subscriber") or {}, namespace)
     inherited = (broker or {}).get("spec", {}).get("delivery") or {}
     trigger_delivery = spec.get("delivery") or {}
-    effective = trigger_delivery if trigger_delivery.get("deadLetterSink") else inherited
-    sink, sink_resolved = _dead_letter_sink(find, effective, namespace)
+    # As in eventing-rabbitmq, a Trigger with a delivery spec inherits no sink.
+    sink, sink_resolved = _dead_letter_sink(find, trigger_delivery or inherited, namespace)
     event_filter, route, subscribed = None, None, Condition("SubscriptionReady", "True")
     parallelism = DEFAULT_PARALLELISM
     try:

@@ -166,6 +166,16 @@ def test_withdrawal_of_address_does_not_mark_settings_as_applied(site):
     assert program.PLACEMENT not in site.engine.outputs(site.function.stack).outputs
 
 
+def test_trigger_with_its_own_retries_gets_the_dead_letter_sink_without_a_deployment(site):
+    site.run(configuration=Configuration(retry_attempts=3))
+    site.reconfigure(refused_events_url="http://letters.test")
+
+    assert site.lagging() == {}
+
+    assert site.cluster.the("Trigger")["spec"]["delivery"]["deadLetterSink"] == {"uri": "http://letters.test"}
+    assert site.latest() == "revision-1"
+
+
 def test_function_lags_until_its_new_instances_serve(running):
     running.reconfigure(tenants=SANDBOX)
     assert running.parts.renewals.lagging is None

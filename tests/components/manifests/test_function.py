@@ -178,6 +178,21 @@ def test_trigger_parallelism_matches_subscriber_capacity(scaling, at_once):
     assert trigger["metadata"]["annotations"]["rabbitmq.eventing.knative.dev/parallelism"] == str(at_once)
 
 
+@pytest.mark.parametrize("retries", [{"retry_attempts": 3}, {"start_events_url": "http://service.test"}])
+def test_trigger_with_its_own_retries_has_a_dead_letter_sink(retries):
+    """eventing-rabbitmq would otherwise drop its failed events."""
+    trigger = function.start_trigger(replace(FUNCTION, dead_letter_uri="http://letters.test", **retries))
+    assert trigger["spec"]["delivery"]["deadLetterSink"] == {"uri": "http://letters.test"}
+
+
+@pytest.mark.parametrize("attempts", [3, FUNCTION.retry_attempts])
+def test_pause_keeps_the_delivery_spec_and_so_the_dead_letter_exchange(attempts):
+    active = replace(FUNCTION, retry_attempts=attempts)
+    paused = replace(active, start_events_url="http://service.test", is_held=True)
+    before, after = (function.start_trigger(args)["spec"].get("delivery") for args in (active, paused))
+    assert before == after
+
+
 def test_schedule_creates_ping_source():
     resources = declared(schedules=(("nightly", "0 3 * * *", "Europe/Berlin", '{"a":1}'),))
     that(resources["fn-schedule-nightly"]).has(f"""
